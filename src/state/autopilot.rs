@@ -1,12 +1,11 @@
-//! The settings of autopilot, which the first leader writes and operators change (agent
-//! reference, 2.8 and 6.10).
+//! Autopilot's settings. The first leader writes them and operators can change them.
 
 use serde::{Deserialize, Serialize};
 
 use super::Applied;
 use crate::types::AutopilotConfig;
 
-/// The settings as they stand.
+/// The stored settings with their raft indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutopilotEntry {
     /// The settings.
@@ -27,8 +26,8 @@ impl Autopilot {
         self.0.as_ref()
     }
 
-    /// Writes the settings; with `cas` only if their modify index is this, 0 meaning that there
-    /// are none yet.
+    /// Writes the settings. With `cas`, writes only if it equals their modify index; 0 matches if
+    /// there are no settings yet.
     pub(super) fn set(
         &mut self,
         index: u64,

@@ -1,9 +1,9 @@
-//! The services and checks of the catalogue, and what a node says beyond its
+//! The services and checks of the catalogue, and the node details that are not in a
 //! [`NodeRecord`](super::NodeRecord).
 //!
 //! Nodes, instances and checks are found by their names in lower case, as Consul finds them. A
 //! check holds the id of its service only: name and tags are looked up when it is read, so that
-//! they are never those of yesterday.
+//! they are never stale.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -42,12 +42,12 @@ pub(super) struct Catalog {
     by_node: Marks,
 }
 
-/// What a node was registered with beyond its record.
+/// Registered details of a node that its record has no fields for.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
     /// Its address, if it is not an IP address.
     pub(super) host: Option<String>,
-    /// Addresses by name; empty: those that follow from its address.
+    /// Addresses by name. If empty, they are derived from the node's address.
     pub(super) tagged_addresses: BTreeMap<String, String>,
     pub(super) locality: Option<Locality>,
 }
@@ -64,7 +64,7 @@ impl Catalog {
         self.details.get(node)
     }
 
-    /// Keeps the details of a node; true if they are other than before.
+    /// Stores a node's details and returns whether they changed.
     pub(super) fn set_details(&mut self, node: &Key, details: NodeDetails) -> bool {
         if self.details.get(node) == Some(&details) {
             return false;
@@ -76,7 +76,8 @@ impl Catalog {
         true
     }
 
-    /// A node was written: its services and checks are shown with another node now.
+    /// Marks a node's services and checks as changed after the node was written, because queries
+    /// return them together with the node.
     pub(super) fn node_changed(&mut self, index: u64, name: &str, changes: &mut Changes) {
         let node = &lower(name);
         let old = self.names.insert(node.clone(), Key::from(name));
@@ -100,7 +101,7 @@ impl Catalog {
         changes.note(Topic::Service(name.clone()));
     }
 
-    /// Writes an instance of a service; one that is there as it is changes nothing.
+    /// Writes a service instance. Does nothing if it is unchanged.
     pub(super) fn set_service(
         &mut self,
         index: u64,
@@ -139,7 +140,7 @@ impl Catalog {
         self.service_changed(index, &name, changes);
     }
 
-    /// Takes an instance out with its checks, and gives the ids of those; none if it is not there.
+    /// Removes an instance, if it exists, and its checks. Returns the ids of the removed checks.
     pub(super) fn remove_service(
         &mut self,
         index: u64,
@@ -174,10 +175,10 @@ impl Catalog {
         }
     }
 
-    /// Writes a check of a node that is there; one that is there as it is changes nothing.
+    /// Writes a check of an existing node. Does nothing if the check is unchanged.
     ///
     /// # Errors
-    /// It belongs to a service that is not there.
+    /// The check belongs to a service that is not registered.
     pub(super) fn set_check(
         &mut self,
         index: u64,
@@ -215,7 +216,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Takes a check out; true if it was there.
+    /// Removes a check and returns whether it existed.
     pub(super) fn remove_check(
         &mut self,
         index: u64,
@@ -233,7 +234,7 @@ impl Catalog {
         true
     }
 
-    /// A check shows with its service; one of the node with every service there.
+    /// Marks the check's service as changed or, for a node check, every service on the node.
     fn check_changed(&mut self, index: u64, node: &Key, service_id: &str, changes: &mut Changes) {
         self.checks_index = index;
         self.by_node.set(index, node);
@@ -253,7 +254,7 @@ impl Catalog {
         }
     }
 
-    /// Takes all that a node has out; the node itself is in another table.
+    /// Removes everything registered on a node. The node itself is in another table.
     pub(super) fn remove_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         let services: Vec<String> = self
             .services_of(node)
@@ -384,7 +385,7 @@ impl Catalog {
     }
 }
 
-/// The form by which names are found.
+/// The lookup key for a name: names are case-insensitive.
 pub(super) fn lower(name: &str) -> Key {
     Key::from(name.to_ascii_lowercase().as_str())
 }

@@ -1,7 +1,7 @@
-//! What a command changed, for those who wait for a change.
+//! What a command changed, used to wake blocking queries.
 //!
-//! A blocking query waits for its topics and not for the next write: of ten thousand that wait, a
-//! write wakes those whose answer it may have changed.
+//! A blocking query waits on its topics, so a write wakes only the queries whose result it may have
+//! changed.
 
 use std::time::Duration;
 
@@ -44,9 +44,9 @@ pub(crate) enum Interest {
 /// What one or more commands changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
-    /// In no order; one may be there more than once.
+    /// Unordered; may contain duplicates.
     pub(crate) topics: Vec<Topic>,
-    /// Keys that lost their lock because its session ended, and for how long nobody may lock them.
+    /// Keys that were unlocked because their session ended, each with its lock delay.
     pub(crate) lock_delays: Vec<(Key, Duration)>,
 }
 

@@ -1,7 +1,7 @@
-//! What changes the replicated state, and what comes back.
+//! The commands that change the replicated state, and their results.
 //!
-//! A command is a raft log entry: its form on the wire may grow new variants at the end, never
-//! change an old one.
+//! Commands are stored in the raft log, so add new variants at the end and never change an existing
+//! variant.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ pub enum Command {
     KvSet {
         /// The key, without a leading slash.
         key: String,
-        /// What it shall hold.
+        /// The new value.
         value: Bytes,
         /// A number that clients keep beside the value.
         flags: u64,
@@ -42,58 +42,58 @@ pub enum Command {
         /// The prefix; empty means every key.
         prefix: String,
     },
-    /// Writes a node to the catalogue, or replaces what is there under its name or id.
+    /// Writes a node to the catalogue, replacing any node with the same name or id.
     RegisterNode(NodeRecord),
-    /// Takes a node out of the catalogue, if it is there under this id.
+    /// Removes the node with this id from the catalogue, if there is one.
     DeregisterNode {
         /// The node.
         id: NodeId,
     },
-    /// Notes that an operator took a server out. It changes no raft configuration by itself.
+    /// Records that an operator removed a server. Does not change the raft configuration.
     RemoveServer(Removal),
     /// Writes the settings of autopilot.
     SetAutopilot {
-        /// All of them.
+        /// The complete settings.
         config: AutopilotConfig,
         /// Write only if their modify index is this; 0: only if there are none yet.
         cas: Option<u64>,
     },
-    /// Writes nodes with their services and checks. Each registration is written whole or not at
-    /// all; the answer is that of the first that was refused.
+    /// Writes nodes with their services and checks. Each registration is atomic. If any are
+    /// refused, the result is the first refusal.
     Register(Vec<Registration>),
     /// Takes a node, or one service or check of it, out of the catalogue.
     Deregister(Deregistration),
     /// Begins a session.
     BeginSession(Session),
-    /// Ends a session and gives up its locks.
+    /// Ends a session and releases its locks.
     EndSession(SessionId),
-    /// Writes a key, and takes or gives up its lock for a session.
+    /// Writes a key, and acquires or releases its lock for a session.
     KvLock {
         /// The key.
         key: String,
-        /// What it shall hold.
+        /// The new value.
         value: Bytes,
         /// A number that clients keep beside the value.
         flags: u64,
         /// The session.
         session: SessionId,
-        /// Give the lock up instead of taking it.
+        /// Release the lock instead of acquiring it.
         is_release: bool,
     },
     /// Does all of the operations, or none if one fails.
     Txn(Vec<TxnOp>),
     /// Writes the network coordinates of nodes; those that are not in the catalogue are left out.
     SetCoordinates(Vec<(String, Coordinate)>),
-    /// Keeps a user event for the agents.
+    /// Stores a user event for agents to fetch.
     FireEvent(UserEvent),
 }
 
-/// A node with what runs on it, as it enters the catalogue.
+/// A request to register a node, optionally with a service and checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
     /// The node.
     pub node: NodeInfo,
-    /// Leave the node as it is if it is there.
+    /// Do not update the node if it already exists.
     pub skip_node_update: bool,
     /// A service on it.
     pub service: Option<Service>,
@@ -112,18 +112,19 @@ pub struct NodeInfo {
     pub address: String,
     /// The datacenter.
     pub datacenter: String,
-    /// Addresses by name, such as `lan` and `wan`; empty: the address under Consul's names.
+    /// Addresses by name, such as `lan` and `wan`. If empty, `address` is reported under Consul's
+    /// default names.
     pub tagged_addresses: BTreeMap<String, String>,
-    /// What was attached to it.
+    /// Node metadata.
     pub meta: BTreeMap<String, String>,
     /// Where it runs.
     pub locality: Option<Locality>,
 }
 
-/// What leaves the catalogue.
+/// A request to remove a node, a service or a check from the catalogue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deregistration {
-    /// The node, in any letters' case.
+    /// The node's name, case-insensitive.
     pub node: String,
     /// Only this service of it.
     pub service_id: Option<String>,
@@ -142,11 +143,11 @@ pub struct NodeRecord {
     pub address: IpAddr,
     /// The datacenter.
     pub datacenter: String,
-    /// What the operator attached, and the program's version.
+    /// The operator's node metadata, and the agent's version.
     pub meta: Vec<(String, String)>,
 }
 
-/// What a command came to.
+/// The result of applying a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Applied {
@@ -154,8 +155,9 @@ pub enum Applied {
     Done,
     /// The `cas` condition did not hold, or the lock is not free; nothing changed.
     Mismatch,
-    /// Something that it needs is not there; nothing changed. The text is Consul's.
+    /// The command was refused, for example because its node or session does not exist. Nothing
+    /// changed. The text is Consul's.
     Refused(String),
-    /// To a transaction.
+    /// The result of a transaction.
     Txn(TxnDone),
 }

@@ -28,7 +28,7 @@ impl Coordinates {
         }
     }
 
-    /// Name and coordinate of each node, sorted by name; of one if it is named.
+    /// Name and coordinate of the given node, or of all nodes sorted by name.
     pub(super) fn list(&self, node: Option<&str>) -> Vec<(String, Coordinate)> {
         match node {
             Some(node) => self.rows.get(&lower(node)).cloned().into_iter().collect(),

@@ -1,4 +1,5 @@
-//! User events: short messages to all agents, kept for those that ask a little later.
+//! User events: short messages to all agents. The most recent are stored so that agents can fetch
+//! them.
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -12,9 +13,9 @@ const EVENTS_MAX: usize = 256;
 /// An event as it was fired. The filters are regular expressions or empty; each agent applies them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserEvent {
-    /// Names it.
+    /// The event's id.
     pub id: EventId,
-    /// What it is about.
+    /// The event's name.
     pub name: String,
     /// What it carries.
     pub payload: Bytes,

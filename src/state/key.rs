@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A text whose clone copies no bytes: a write to a persistent map clones the keys beside it.
+/// A string that is cheap to clone, because a write to a persistent map clones the neighbouring
+/// keys.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(Arc<str>);
 

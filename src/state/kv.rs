@@ -1,4 +1,4 @@
-//! Keys and their values (agent reference, 6.7; Consul's `agent/consul/state/kvs.go`).
+//! The key-value store, with the semantics of Consul's.
 
 use std::ops::Bound;
 
@@ -56,8 +56,7 @@ impl Kv {
         Applied::Done
     }
 
-    /// Deletes a key. That there is none is no mismatch, whatever the condition: what was wanted
-    /// holds (Consul, `KVSDeleteCAS`).
+    /// Deletes a key. As in Consul, deleting a missing key succeeds whatever `cas` is.
     pub(super) fn delete(&mut self, index: u64, key: &str, cas: Option<u64>) -> Applied {
         let Some(old) = self.rows.get(key) else {
             return Applied::Done;
@@ -72,7 +71,7 @@ impl Kv {
         Applied::Done
     }
 
-    /// Deletes every key that begins with the prefix, and gives them.
+    /// Deletes every key that begins with the prefix, and returns the deleted keys.
     pub(super) fn delete_tree(&mut self, index: u64, prefix: &str) -> Vec<Key> {
         let keys: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         if keys.is_empty() {
@@ -87,7 +86,7 @@ impl Kv {
         keys
     }
 
-    /// A key changed in what is kept beside it, such as its lock.
+    /// Updates a key's modify index after a change to data stored elsewhere, such as its lock.
     pub(super) fn touch(&mut self, index: u64, key: &str) {
         if let Some(row) = self.rows.get_mut(key) {
             row.modify_index = index;
@@ -100,7 +99,7 @@ impl Kv {
         self.index
     }
 
-    /// The key as it stands.
+    /// The key's current entry.
     pub(super) fn get(&self, key: &str) -> Option<KvEntry> {
         self.rows.get(key).map(|row| row.entry(key))
     }
@@ -111,9 +110,9 @@ impl Kv {
         rows.map(|(key, row)| row.entry(key.as_str())).collect()
     }
 
-    /// The names of the keys that begin with the prefix, sorted; with a separator that is not
-    /// empty each is cut behind the first one that follows the prefix, and equal ones are given
-    /// once.
+    /// The sorted names of the keys that begin with the prefix. With a non-empty separator, each
+    /// name is cut after the first separator that follows the prefix, and duplicates are dropped.
+    /// For example, with prefix `a/` and separator `/`, the keys `a/b/c` and `a/b/d` yield `a/b/`.
     pub(super) fn keys(&self, prefix: &str, separator: Option<&str>) -> Vec<String> {
         let separator = separator.filter(|text| !text.is_empty());
         let mut names: Vec<&str> = self
@@ -125,15 +124,15 @@ impl Kv {
         names.into_iter().map(str::to_owned).collect()
     }
 
-    /// A key that is there: its own index. One that is not: that of the last change of any key.
+    /// The key's modify index or, if the key does not exist, the index of the whole table.
     pub(super) fn index_of_key(&self, key: &str) -> u64 {
         self.rows
             .get(key)
             .map_or(self.index, |row| row.modify_index)
     }
 
-    /// The last change below the prefix, deletes among them; where there was none, and for
-    /// everything, that of the last change of any key.
+    /// Index of the last write or delete under the prefix. If there was none, or the prefix is
+    /// empty, the index of the whole table.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         if prefix.is_empty() {
             return self.index;
@@ -171,7 +170,7 @@ impl Row {
     }
 }
 
-/// The name up to the end of the first separator behind the first `from` bytes, or all of it.
+/// The name up to the end of the first separator after the first `from` bytes, or all of it.
 fn cut<'a>(name: &'a str, from: usize, separator: Option<&str>) -> &'a str {
     let end = separator.and_then(|separator| {
         let at = name.get(from..)?.find(separator)?;

@@ -1,4 +1,4 @@
-//! Sessions begin and end, and keys are locked by them.
+//! Creates and ends sessions, and acquires and releases their locks.
 
 use bytes::Bytes;
 
@@ -34,7 +34,7 @@ impl State {
         Applied::Done
     }
 
-    /// Ends a session and gives up its locks; nothing happens if there is none.
+    /// Ends a session, if it exists, and releases its locks.
     pub(super) fn end_session(&mut self, index: u64, id: SessionId, changes: &mut Changes) {
         let Some(session) = self.tables.sessions.remove(index, id) else {
             return;
@@ -62,7 +62,7 @@ impl State {
         }
     }
 
-    /// Writes a key and takes its lock for a session; `Mismatch` if another one holds it.
+    /// Writes a key and takes its lock for a session; `Mismatch` if another session holds it.
     pub(super) fn lock_key(
         &mut self,
         index: u64,

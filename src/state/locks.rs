@@ -22,7 +22,7 @@ pub(super) struct Locks {
 pub(super) struct Lock {
     /// The session that holds it.
     pub(super) session: Option<SessionId>,
-    /// How often it was taken. Clients compare it to see that they hold it still.
+    /// How many times the lock was acquired. Clients compare this to check that they still hold it.
     pub(super) count: u64,
 }
 
@@ -43,7 +43,7 @@ impl Locks {
         self.rows.insert(key, lock);
     }
 
-    /// The key is gone, and its lock with it.
+    /// Drops the lock of a deleted key.
     pub(super) fn forget(&mut self, key: &str) {
         if let Some(lock) = self.rows.remove(key)
             && let Some(session) = lock.session

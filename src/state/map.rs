@@ -1,7 +1,7 @@
 //! How a persistent map is written to a snapshot and read back.
 //!
-//! imbl's own reading allocates what the length in the bytes claims, before the entries are
-//! there; a snapshot comes from another machine, so here the map grows by what was read.
+//! imbl's own deserializer allocates for the declared length before it reads any entry. A snapshot
+//! may come from another machine, so here the map grows only as entries are read.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -23,7 +23,7 @@ where
 /// Reads entries until the bytes end.
 ///
 /// # Errors
-/// A key that is there twice, besides what the format finds.
+/// A duplicate key, or any error of the format.
 pub(super) fn deserialize<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
 where
     D: Deserializer<'de>,

@@ -1,17 +1,17 @@
-//! When things that have a name last changed.
+//! The raft index at which each named service or node last changed.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Raft indexes of the last change by name. What is gone is forgotten: one index stands for all of
-/// it, so that the index of a name never falls.
+/// Raft index of the last change, by name. All removed names share one index, that of the latest
+/// removal, so a name's index never decreases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Marks {
     #[serde(with = "super::map")]
     by_name: OrdMap<Key, u64>,
-    /// When a name was last forgotten.
+    /// Index of the latest removal.
     gone: u64,
 }
 
@@ -26,7 +26,7 @@ impl Marks {
         }
     }
 
-    /// The last change under the name; where there is nothing, the last time that something went.
+    /// Index of the name's last change or, for an unknown name, of the latest removal.
     pub(super) fn get(&self, name: &str) -> u64 {
         self.by_name.get(name).copied().unwrap_or(self.gone)
     }

@@ -1,8 +1,8 @@
-//! The replicated state and its queries: what every server holds alike after the same log.
+//! The replicated state and its queries. The same log produces the same state on every server.
 //!
-//! Pure: no I/O, no clock, no randomness, no logging. What a command does and which index a query
-//! answers with are Consul's (agent reference, 6.1 and 6.7), so that its clients' locks, watches
-//! and `cas` loops go on working.
+//! Pure: no I/O, no clock, no randomness, no logging. The effect of each command and the index that
+//! each query returns match Consul's, so that its clients' locks, watches and `cas` loops keep
+//! working.
 
 mod autopilot;
 mod catalog;
@@ -56,13 +56,13 @@ use nodes::Nodes;
 pub struct State {
     kv: Kv,
     nodes: Nodes,
-    /// Written beside the rest, see [`State::with_removals`].
+    /// Serialized separately, see [`State::with_removals`].
     #[serde(skip)]
     removals: Removals,
-    /// Written beside the rest, see [`State::with_autopilot`].
+    /// Serialized separately, see [`State::with_autopilot`].
     #[serde(skip)]
     autopilot: Autopilot,
-    /// Written beside the rest, see [`State::with_tables`].
+    /// Serialized separately, see [`State::with_tables`].
     #[serde(skip)]
     tables: Tables,
 }
@@ -75,7 +75,7 @@ impl State {
         self.apply_noting(index, command, &mut Changes::default())
     }
 
-    /// The same, and notes what was changed.
+    /// Like `apply`, and records what changed in `changes`.
     pub(crate) fn apply_noting(
         &mut self,
         index: u64,
@@ -177,32 +177,32 @@ impl State {
         Applied::Done
     }
 
-    /// The tables that are newer than the form of a state.
+    /// The tables added after the first release, which are serialized separately.
     pub const fn tables(&self) -> &Tables {
         &self.tables
     }
 
-    /// The state with these tables. The form of a state has no room for them, so that a state
-    /// without is written as the first release reads it.
+    /// Attaches these tables. They are not part of a serialized `State`, so the first release can
+    /// still read a snapshot that does not use them.
     #[must_use]
     pub fn with_tables(self, tables: Tables) -> Self {
         Self { tables, ..self }
     }
 
-    /// The servers that an operator took out.
+    /// The servers that an operator removed.
     pub const fn removals(&self) -> &Removals {
         &self.removals
     }
 
-    /// Takes an operator's word back: these servers are wanted again.
+    /// Cancels the removal of these servers, so that they may be added again.
     pub fn readmit(&mut self, ids: impl IntoIterator<Item = RaftId>) {
         for id in ids {
             self.removals.forget(id);
         }
     }
 
-    /// The state with these removals. The form of a state has no room for them, so that a state
-    /// without any is written as it was before there were removals.
+    /// Attaches these removals. They are not part of a serialized `State`, so a snapshot without
+    /// removals keeps the older format.
     #[must_use]
     pub fn with_removals(self, removals: Removals) -> Self {
         Self { removals, ..self }
@@ -213,14 +213,14 @@ impl State {
         &self.autopilot
     }
 
-    /// The state with these settings of autopilot. The form of a state has no room for them, so
-    /// that a state without is written as it was before there were any.
+    /// Attaches autopilot's settings. They are not part of a serialized `State`, so a snapshot
+    /// without them keeps the older format.
     #[must_use]
     pub fn with_autopilot(self, autopilot: Autopilot) -> Self {
         Self { autopilot, ..self }
     }
 
-    /// Answers a query with the raft index of what was asked.
+    /// Runs a query and returns the result's raft index with the result.
     pub fn query(&self, query: &Query) -> (u64, Answer) {
         let answer = match query {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
@@ -287,8 +287,7 @@ impl State {
         index.max(1)
     }
 
-    /// What a query has to wait for: no change elsewhere changes its answer or index. None: any
-    /// change may.
+    /// The topics that a blocking query waits on. No other change can alter its result.
     pub(crate) fn topics(&self, query: &Query) -> Interest {
         let one = |topic| Interest::Topics(vec![topic]);
         match query {
@@ -309,7 +308,7 @@ impl State {
                 let name = self.node_key(node);
                 let mut topics = vec![Topic::Node(name.clone())];
                 if self.nodes.get(name.as_str()).is_none() {
-                    // It may be the id of a node that is yet to come.
+                    // The query may name the id of a node that is not registered yet.
                     topics.push(Topic::Nodes);
                 }
                 Interest::Topics(topics)

@@ -1,9 +1,7 @@
-//! The catalogue's nodes (agent reference, 3.5 and 6.5; Consul's `ensureNodeTxn` in
-//! `agent/consul/state/catalog.go`).
+//! The nodes of the catalogue.
 //!
-//! A name is one node, whatever its letters' case, and an id is one node. The newest registration
-//! wins: the log has no way to refuse a node that is already there. Consul refuses a second node
-//! of a name while the first is healthy; here gossip does, before anything is registered.
+//! Names (case-insensitive) and ids are both unique. In this table the newest registration wins. A
+//! second node with a healthy node's name is refused earlier, by gossip or by `State::set_node`.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -23,8 +21,8 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Writes a node in place of those that have its id or its name. What is already there as it
-    /// is changes nothing, not even the index; a node that is renamed keeps its create index.
+    /// Writes a node, replacing any node with the same id or name. An unchanged record changes
+    /// nothing, not even the index. A renamed node keeps its create index.
     pub(super) fn register(&mut self, index: u64, record: &NodeRecord) -> Applied {
         let name = record.name.as_str().to_ascii_lowercase();
         let namesake = self.rows.get(name.as_str());
@@ -52,7 +50,7 @@ impl Nodes {
         Applied::Done
     }
 
-    /// Takes a node out, whose name is in lower case; true if it was there.
+    /// Removes a node by its lower-case name and returns whether it existed.
     pub(super) fn remove(&mut self, index: u64, name: &str) -> bool {
         let was_there = self.rows.remove(name).is_some();
         if was_there {
@@ -61,7 +59,7 @@ impl Nodes {
         was_there
     }
 
-    /// A node changed in what is kept beside its record.
+    /// Updates a node's modify index after a change to details stored outside its record.
     pub(super) fn touch(&mut self, index: u64, name: &str) {
         let name = name.to_ascii_lowercase();
         if let Some(entry) = self.rows.get_mut(name.as_str()) {
@@ -80,7 +78,7 @@ impl Nodes {
         self.rows.values().cloned().collect()
     }
 
-    /// The node of a name, in any letters' case.
+    /// Looks up a node by name, case-insensitively.
     pub(super) fn get(&self, name: &str) -> Option<NodeEntry> {
         self.rows.get(name.to_ascii_lowercase().as_str()).cloned()
     }
@@ -90,9 +88,9 @@ impl Nodes {
         self.index
     }
 
-    /// Walks over all nodes: ids are looked up when a node is new, is renamed or leaves, which is
-    /// rare beside the registrations that change nothing.
-    /// Nodes without an id, which agents never are, have an id of zeros.
+    /// A linear scan is enough: ids are looked up when a node is added, renamed or removed, which
+    /// is rare compared with unchanged registrations. The all-zero id means "no id" and matches
+    /// nothing; agents always have an id.
     fn by_id(&self, id: NodeId) -> Option<(&Key, &NodeEntry)> {
         let mut known = self.rows.iter();
         let found = known.find(|(_, entry)| entry.record.id == id);

@@ -9,7 +9,7 @@ use super::tests::{delete, delete_tree, lock, on_node, register, session, set};
 use super::*;
 use crate::types::{AutopilotConfig, Check, Health, NodeId, RaftId, Service, SessionId};
 
-/// A few keys and prefixes that lie below and beside each other.
+/// A few keys and prefixes, some nested and some siblings.
 fn any_key() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["a", "a/", "a/b", "a/b/c", "a/b/d", "a/c", "ab", "b"])
         .prop_map(str::to_owned)
@@ -124,7 +124,7 @@ fn set_autopilot(min_quorum: u64) -> Command {
     Command::SetAutopilot { config, cas: None }
 }
 
-/// Commands; beside each, whether tombstones are pruned to two after it.
+/// Commands, each with a flag that says whether to prune the tombstones to two afterwards.
 fn any_history() -> impl Strategy<Value = Vec<(Command, bool)>> {
     prop::collection::vec((any_command(), prop::bool::weighted(0.2)), 1..40)
 }
@@ -186,7 +186,7 @@ fn every_query() -> Vec<Query> {
     of_keys.chain(of_all).collect()
 }
 
-/// Whether a change wakes those who wait for a query.
+/// Whether the changes wake a query with this interest.
 fn wakes(interest: &Interest, changes: &Changes) -> bool {
     let is_below = |topic: &Topic, prefix: &str| matches!(topic, Topic::Key(key) if key.as_str().starts_with(prefix));
     changes.topics.iter().any(|topic| match interest {
@@ -302,7 +302,7 @@ proptest! {
             state.apply(index, command);
             let listed = state.nodes.list();
             let mut ids: Vec<NodeId> = listed.iter().map(|node| node.record.id).collect();
-            // Nodes without an agent have none.
+            // Nodes without an agent have no id.
             ids.retain(|id| *id != NodeId::default());
             let count = ids.len();
             ids.sort_unstable();
@@ -315,7 +315,7 @@ proptest! {
     }
 }
 
-/// The rules for keys once more, on a plain map from key to value and version.
+/// A reference model of the key-value store: a plain map from key to value and version.
 fn apply_to_model(
     model: &mut BTreeMap<String, (Bytes, u64)>,
     index: u64,

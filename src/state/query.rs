@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{AutopilotEntry, NodeInfo, NodeRecord, UserEvent};
 use crate::types::{Check, Coordinate, Health, Service, Session, SessionId};
 
-/// One question.
+/// A read of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Query {
@@ -27,8 +27,7 @@ pub enum Query {
     KvKeys {
         /// The prefix; empty means all.
         prefix: String,
-        /// Cut each name behind the first separator that follows the prefix, and give each cut
-        /// name once.
+        /// Cut each name after the first separator that follows the prefix, and drop duplicates.
         separator: Option<String>,
     },
     /// The nodes of the catalogue.
@@ -37,7 +36,7 @@ pub enum Query {
     Autopilot,
     /// One node of the catalogue.
     Node {
-        /// Its name, in any letters' case.
+        /// Its name, case-insensitive.
         name: String,
     },
     /// One key with its lock.
@@ -52,19 +51,19 @@ pub enum Query {
     },
     /// The nodes of the catalogue with all that is known of them.
     CatalogNodes,
-    /// The names of all services with their tags, and how their instances do.
+    /// The names of all services with their tags, and the health of their instances.
     Services {
         /// Count instances on nodes with these metadata only.
         node_meta: Vec<(String, String)>,
     },
     /// Instances with their nodes and checks.
     Instances {
-        /// Name of the service, in any letters' case; none: all services.
+        /// The service's name, case-insensitive; `None` for all services.
         service: Option<String>,
     },
     /// One node with its services and checks.
     NodeItems {
-        /// Its name, in any letters' case, or its id.
+        /// Its name (case-insensitive) or its id.
         node: String,
     },
     /// Checks.
@@ -73,7 +72,7 @@ pub enum Query {
     Sessions(SessionsOf),
     /// Network coordinates.
     Coordinates {
-        /// Of this node; none: of all.
+        /// The node's name; `None` for all nodes.
         node: Option<String>,
     },
     /// The last user events.
@@ -87,7 +86,7 @@ pub enum ChecksOf {
     Node(String),
     /// Those of all instances of a service, without those of their nodes.
     Service(String),
-    /// Those in a state; none: all.
+    /// The checks in this state; `None` for all checks.
     State(Option<Health>),
 }
 
@@ -112,11 +111,11 @@ pub enum Answer {
     Entries(Vec<KvEntry>),
     /// To `KvKeys`, sorted.
     Keys(Vec<String>),
-    /// To `Nodes`, sorted by name; to `Node`, at most that one.
+    /// To `Nodes` (sorted by name) and to `Node` (at most one entry).
     Nodes(Vec<NodeEntry>),
     /// To `Autopilot`; none before the first leader wrote them.
     Autopilot(Option<AutopilotEntry>),
-    /// To `Key`, at most that one; to `Tree`, sorted by key.
+    /// To `Key` (at most one entry) and to `Tree` (sorted by key).
     Locked(Vec<LockedEntry>),
     /// To `CatalogNodes`, sorted by name.
     CatalogNodes(Vec<CatalogNode>),
@@ -139,7 +138,7 @@ pub enum Answer {
 /// A key with its lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockedEntry {
-    /// The key as it stands.
+    /// The key's entry.
     pub entry: KvEntry,
     /// How often it was locked.
     pub lock_index: u64,
@@ -158,7 +157,7 @@ pub struct CatalogNode {
     pub modify_index: u64,
 }
 
-/// An instance of a service as it stands.
+/// A stored service instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceEntry {
     /// What was registered.
@@ -169,7 +168,7 @@ pub struct ServiceEntry {
     pub modify_index: u64,
 }
 
-/// A check as it stands.
+/// A stored check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckEntry {
     /// Name of its node.
@@ -184,7 +183,7 @@ pub struct CheckEntry {
     pub modify_index: u64,
 }
 
-/// An instance of a service where it runs.
+/// A service instance with its node and checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instance {
     /// Its node.
@@ -203,7 +202,7 @@ impl Instance {
     }
 }
 
-/// A service by its name.
+/// A summary of all instances of a service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceSummary {
     /// The name.
@@ -229,25 +228,25 @@ pub struct NodeItems {
     pub checks: Vec<CheckEntry>,
 }
 
-/// A session as it stands.
+/// A stored session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionEntry {
-    /// What was asked for.
+    /// The session as it was created.
     pub session: Session,
     /// Raft index at which it began.
     pub create_index: u64,
-    /// The same: sessions do not change.
+    /// Equal to `create_index`, because sessions do not change.
     pub modify_index: u64,
 }
 
-/// A key as it stands.
+/// A stored key and its value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvEntry {
     /// The key.
     pub key: String,
     /// What it holds.
     pub value: Bytes,
-    /// The clients' number.
+    /// An opaque number that clients store with the value.
     pub flags: u64,
     /// Raft index of the write that made it.
     pub create_index: u64,
@@ -255,7 +254,7 @@ pub struct KvEntry {
     pub modify_index: u64,
 }
 
-/// A node of the catalogue as it stands.
+/// A stored node of the catalogue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
     /// What was registered.

@@ -1,4 +1,4 @@
-//! Answers questions that need more than one table.
+//! Queries that read more than one table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -187,8 +187,8 @@ impl State {
 }
 
 impl From<NodeEntry> for CatalogNode {
-    /// A node of which only its record is known. Its address stands under the names that a Consul
-    /// agent gives to one that serves for all networks.
+    /// Builds a node from its record alone. The address is also used for the LAN and WAN tagged
+    /// addresses, as a Consul agent does by default.
     fn from(entry: NodeEntry) -> Self {
         let record = entry.record;
         let names = if record.address.is_ipv4() {

@@ -1,7 +1,7 @@
 //! Registrations: a node with its services and checks enters the catalogue, or leaves it.
 //!
-//! Whatever leaves takes with it what depended on it: a node its services, checks and sessions, a
-//! service its checks, a check the sessions that rely on it.
+//! Removals cascade: from a node to its services, checks and sessions, from a service to its
+//! checks, and from a check to the sessions that depend on it.
 
 use super::catalog::{NodeDetails, lower};
 use super::changes::{Changes, Topic};
@@ -12,7 +12,8 @@ use crate::types::{Check, Health, NodeId, SessionId};
 /// The check by which a leader says whether gossip reaches a node.
 pub const SERF_HEALTH: &str = "serfHealth";
 
-/// An address that stands for a host name, which is kept beside the record.
+/// Placeholder in the record of a node whose address is a host name. The name is stored in the
+/// node's details.
 const NO_IP: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED);
 
 impl State {
@@ -58,7 +59,7 @@ impl State {
         Ok(())
     }
 
-    /// Writes a node. A healthy node keeps its name against one of another id.
+    /// Writes a node. Refuses to give a healthy node's name to a node with a different id.
     pub(super) fn set_node(
         &mut self,
         index: u64,
@@ -104,7 +105,7 @@ impl State {
         Ok(())
     }
 
-    /// Writes the record of a node; what is there as it is changes nothing unless `is_changed`.
+    /// Writes a node's record. An identical record counts as a change only if `is_changed`.
     pub(super) fn write_record(
         &mut self,
         index: u64,
@@ -123,8 +124,7 @@ impl State {
         }
     }
 
-    /// Whether gossip reaches a node; one that gossip does not know counts as healthy until a leader
-    /// has said otherwise.
+    /// Whether the node has a `serfHealth` check that is not critical.
     fn is_healthy(&self, node: &Key) -> bool {
         let health = self.tables.catalog.health(node, SERF_HEALTH);
         health.is_some_and(|health| health != Health::Critical)
@@ -171,7 +171,7 @@ impl State {
         }
     }
 
-    /// Takes a node out with all that is on it; its name is in lower case.
+    /// Removes a node, given by its lower-case name, and everything registered on it.
     pub(super) fn remove_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         if self.nodes.remove(index, node.as_str()) {
             changes.note(Topic::Nodes);
@@ -179,7 +179,7 @@ impl State {
         }
     }
 
-    /// Takes all that is on a node out, and leaves the node itself to the caller.
+    /// Removes everything registered on a node, but not the node itself.
     pub(super) fn clear_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         self.tables.catalog.remove_node(index, node, changes);
         self.tables.coordinates.forget(index, node);

@@ -1,8 +1,9 @@
-//! The servers that an operator took out for good, by raft id: none of them is taken in again with
-//! the disk that it had.
+//! The servers that an operator removed permanently, by raft id. They cannot rejoin with their old
+//! data directory.
 //!
-//! A raft id is never used by two disks, so a server that comes back with a new disk is another one.
-//! Bounded by number, which every server counts alike: what is forgotten is the oldest.
+//! Each data directory has its own raft id, so a server that returns with an empty one counts as a
+//! new server. The list is limited by count, which is deterministic across servers; the oldest
+//! removal is dropped first.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -10,27 +11,27 @@ use serde::{Deserialize, Serialize};
 use super::Applied;
 use crate::types::{NodeName, RaftId};
 
-/// Removals that are kept. Chosen: years of an operator who takes one out each day; some 64 bytes
-/// each, so that a snapshot grows by 64 KiB at most.
+/// How many removals are kept: years' worth at one a day. At about 64 bytes each, they add about 64
+/// KiB to a snapshot.
 pub(super) const REMOVALS_MAX: usize = 1_024;
 
-/// An operator's word that a server is out.
+/// An operator's removal of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
-    /// The raft node that is out.
+    /// The removed raft node.
     pub raft_id: RaftId,
-    /// The agent that the operator spoke to, if it said so.
+    /// The agent that received the operator's request, if known.
     pub through: Option<NodeName>,
-    /// When, in milliseconds since the Unix epoch by the leader's clock; for people only.
+    /// When, in milliseconds since the Unix epoch by the leader's clock; for display only.
     pub at_ms: u64,
 }
 
-/// A removal as it stands.
+/// A stored removal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovalEntry {
-    /// What was said.
+    /// The removal.
     pub removal: Removal,
-    /// Raft index at which it was said.
+    /// Raft index at which it was recorded.
     pub index: u64,
 }
 
@@ -42,7 +43,7 @@ pub struct Removals {
 }
 
 impl Removals {
-    /// Notes a removal. One that is said again changes nothing.
+    /// Records a removal. Repeating it changes nothing.
     pub(super) fn note(&mut self, index: u64, removal: &Removal) -> Applied {
         if self.rows.contains_key(&removal.raft_id) {
             return Applied::Done;
@@ -66,7 +67,7 @@ impl Removals {
         self.rows.get(&raft_id)
     }
 
-    /// Every raft node that is out.
+    /// The ids of all removed raft nodes.
     pub fn ids(&self) -> impl Iterator<Item = RaftId> + '_ {
         self.rows.keys().copied()
     }

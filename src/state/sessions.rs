@@ -1,4 +1,4 @@
-//! The sessions, and by which node they live.
+//! The sessions, indexed by id and by node.
 
 use std::ops::Bound;
 

@@ -1,4 +1,4 @@
-//! The tables that are newer than the first release, in one part of a snapshot.
+//! The tables added after the first release. They form one section of a snapshot.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,8 @@
-//! What deletes leave behind, so that the index of a prefix grows when something below it goes
-//! (Consul's graveyard, `agent/consul/state/graveyard.go`).
+//! Tombstones of deleted keys, so that a prefix's index grows when a key under it is deleted.
 //!
-//! Consul forgets tombstones after 15 minutes on the leader's clock, and the index of the prefix
-//! falls then. Here they are bounded by number, which every server counts alike, and what was
-//! forgotten is remembered as one index that no prefix with a history falls below.
+//! Consul drops tombstones after 15 minutes, and the prefix's index then decreases. Here they are
+//! limited by count, which is deterministic across servers. The highest index among the dropped
+//! tombstones becomes a lower bound for the index of every prefix.
 
 use std::ops::Bound;
 
@@ -12,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Tombstones that are kept. Chosen: below a megabyte with keys of usual length; twice as many
-/// deletes as the half that is forgotten at once, so that watchers seldom wake for nothing.
+/// How many tombstones are kept: under a megabyte with typical keys. Pruning raises prefix indexes
+/// without a real change, so it drops half of them at once and happens rarely.
 pub(super) const TOMBSTONES_MAX: usize = 8_192;
 
 /// Raft indexes of deletes, by the key or the prefix that was deleted.
@@ -31,9 +30,8 @@ impl Tombstones {
         self.by_key.insert(Key::from(key), index);
     }
 
-    /// Notes that everything below a prefix was deleted; the tombstones below it say no more then.
-    /// A prefix that is longer and now empty has none left, so the whole table's index stands for
-    /// it, as in Consul.
+    /// Records that a whole prefix was deleted, replacing the tombstones under it. A longer prefix
+    /// then has neither keys nor tombstones, so it reports the whole table's index, as in Consul.
     pub(super) fn bury_tree(&mut self, index: u64, prefix: &str) {
         let below: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         for key in below {
@@ -49,7 +47,7 @@ impl Tombstones {
         indexes.max().unwrap_or(0)
     }
 
-    /// The index that a prefix with a history does not fall below; 0 while nothing was forgotten.
+    /// The lower bound for the index of a prefix; 0 until tombstones have been pruned.
     pub(super) const fn forgotten(&self) -> u64 {
         self.forgotten
     }

@@ -1,5 +1,5 @@
 //! Transactions: operations on keys, nodes, services and checks that are done together or not at
-//! all. Which operations there are and what a failed one says are Consul's.
+//! all. The operations and their error texts match Consul's.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -19,7 +19,7 @@ pub enum TxnOp {
         verb: KvVerb,
         /// The key or prefix.
         key: String,
-        /// What it shall hold.
+        /// The new value.
         value: Bytes,
         /// A number that clients keep beside the value.
         flags: u64,
@@ -93,16 +93,16 @@ pub enum TxnVerb {
     DeleteCas,
 }
 
-/// What a transaction came to.
+/// The result of a transaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnDone {
-    /// What the operations gave, in their order; some give nothing. Empty if one failed.
+    /// The operations' results, in order; some operations have none. Empty if any failed.
     pub results: Vec<TxnResult>,
     /// Which operations failed, counted from 0, and why. Nothing was changed if there are any.
     pub errors: Vec<(u64, String)>,
 }
 
-/// What one operation gave.
+/// The result of one operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnResult {
     /// A key; the value is there only if it was asked for.
@@ -246,7 +246,7 @@ impl State {
         }
     }
 
-    /// The key as a write leaves it; the value, which the client has, is left out.
+    /// The key's entry after a write, without the value, which the client already has.
     fn without_value(&self, key: &str) -> Vec<TxnResult> {
         let entry = self.kv.get(key).map(|mut entry| {
             entry.value = Bytes::new();
