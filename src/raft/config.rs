@@ -1,7 +1,7 @@
-//! What can be set about raft, and the arithmetic of its times.
+//! Raft's settings and the timers derived from them.
 //!
-//! All times follow from the **lease**: for so long a voter that heard its leader gives nobody else
-//! a vote. In ms, at the default multiplier and at 1:
+//! All timers derive from the **lease**: the time after hearing from its leader during which a
+//! voter grants no other vote. In ms, at the default multiplier and at 1:
 //!
 //! | time | 5 | 1 | what bounds it |
 //! |---|---|---|---|
@@ -12,45 +12,47 @@
 //!
 //! # How long a dead leader goes unnoticed
 //!
-//! A process that was killed closes its port. The voter whose turn it is asks there once it has
-//! heard nothing for 350 ms, and stands 15 ms after the lease is over; pre-vote, vote and first entry
+//! A killed process closes its port. The voter that is first in turn probes that port after 350 ms
+//! of silence, and starts an election 15 ms after the lease expires. Pre-vote, vote and first entry
 //! take 10 to 40 ms, with two syncs. The last heartbeat was sent up to 150 ms before the kill, so a
-//! write succeeds **0.38 to 0.56 s** after it. A leader whose port gives no answer, for its machine is
-//! gone or stands still, is given 200 ms more. If the voter whose turn it is has died too, or lacks
-//! entries, the next one stands 375 ms later.
+//! write succeeds **0.38 to 0.56 s** after it. If the port does not answer at all (the machine is
+//! gone or stalled), the leader gets 200 ms more. If the first voter has died too, or lacks
+//! entries, the next voter starts 375 ms later.
 //!
-//! A false election takes a majority of voters that heard nothing for 500 ms from a leader whose
-//! port is closed, or for 700 ms, four heartbeats, from one that is there. A voter alone is refused.
+//! A spurious election needs a majority of voters that heard nothing from the leader for 500 ms if
+//! its port is closed, or otherwise for 700 ms (four heartbeats). A single such voter fails the
+//! pre-vote.
 //!
 //! # How slow a link may be
 //!
 //! A heartbeat is answered after one round trip, and the next one is sent then, so the last answer
 //! of a quorum is up to two round trips and one heartbeat old. What relies on it:
 //!
-//! - openraft takes writes while it is younger than a lease. A write that comes between two answers
-//!   waits for the next (`Raft::await_lease`), which is young enough below 350 ms of round trip.
-//! - A read under the lease wants one younger than half a lease, and else waits for the next.
-//! - A leader without a quorum falls silent after two leases (`network/quorum.rs`).
-//! - Followers hear a heartbeat per round trip, and stand after a lease at the earliest.
+//! - openraft accepts writes while that answer is less than a lease old. Otherwise the write waits
+//!   for the next answer (`Raft::await_lease`), which is recent enough if the round trip is under
+//!   350 ms.
+//! - A lease read needs an answer less than half a lease old, or else waits for the next.
+//! - A leader without a quorum pauses its heartbeats after two leases (`network/quorum.rs`).
+//! - Followers receive one heartbeat per round trip, and wait at least a lease before an election.
 //!
-//! So a leader holds up to 350 ms of round trip at the default and up to 140 ms at 1. Consul is meant for
-//! an average of 50 ms. Heartbeats do not wait for answers on a near link, so none of this makes the
-//! detection slower there.
+//! So leadership is stable with round trips up to 350 ms at the default multiplier, and 140 ms
+//! at 1. Consul is designed for an average of 50 ms. On a fast link heartbeats never wait for
+//! answers, so none of this slows failure detection there.
 //!
-//! After a restart a voter waits for 300 ms before it votes, because of reads under the lease of a leader
-//! that it heard before (`lease`). A whole cluster that comes back elects then. A founding elects at
-//! once.
+//! A restarted voter waits 300 ms before it votes, because its previous leader may still be serving
+//! lease reads (see `lease`). A restarted cluster therefore elects after 300 ms. A new cluster
+//! elects at once.
 
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-/// Multipliers that are taken (agent reference, 2.5).
+/// The range of valid multipliers, as in Consul.
 const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
-/// The shortest lease, in milliseconds. Chosen: a round trip of 75 ms fits twice, and a busy
-/// machine may stand still for as long as at a multiplier of 2.
+/// The shortest lease, in milliseconds. It fits two round trips of 75 ms, and tolerates the same
+/// stalls of a busy machine as a multiplier of 2.
 const LEASE_MIN: u32 = 200;
 
 /// Delays between attempts to reach a peer that does not answer. A refused connection costs
@@ -60,17 +62,17 @@ const BACKOFF: &str = "20ms 50ms 100ms 200ms ...500ms";
 /// Entries in one message to a peer. The log bounds the bytes as well (`log::READ_BYTES_MAX`).
 const ENTRIES_MAX: u64 = 1024;
 
-/// What can be set about raft.
+/// Raft's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftConfig {
-    /// Scales all timers; 1 to 10, default 5 (`performance.raft_multiplier`). Smaller finds a
-    /// dead leader sooner and stands more false elections on a busy machine.
+    /// Scales all timers; 1 to 10, default 5 (`performance.raft_multiplier`). A smaller value
+    /// detects a dead leader sooner but causes more spurious elections on a busy machine.
     pub multiplier: u32,
-    /// A snapshot is made once so many entries were committed since the last one; default 16,384
-    /// (`raft_snapshot_threshold`). Smaller shortens a restart and writes more.
+    /// A snapshot is made once this many entries were committed since the last one; default 16,384
+    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more.
     pub snapshot_threshold: u64,
-    /// So many entries stay in the log behind a snapshot, for peers that are a little behind;
-    /// default 10,240 (`raft_trailing_logs`).
+    /// How many entries covered by a snapshot stay in the log, for slightly lagging peers; default
+    /// 10,240 (`raft_trailing_logs`).
     pub trailing_logs: u64,
 }
 
@@ -84,7 +86,7 @@ impl Default for RaftConfig {
     }
 }
 
-/// A setting that is not taken.
+/// An invalid setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -94,10 +96,10 @@ pub enum ConfigError {
         /// As given.
         value: u32,
     },
-    /// A threshold of nothing would snapshot after every entry.
+    /// A threshold of zero would snapshot after every entry.
     #[error("raft_snapshot_threshold must be above 0")]
     Threshold,
-    /// openraft refused what was made of the settings.
+    /// openraft rejected the configuration derived from the settings.
     #[error("raft settings are refused: {reason}")]
     Refused {
         /// In openraft's words.
@@ -105,7 +107,7 @@ pub enum ConfigError {
     },
 }
 
-/// The times that follow from a multiplier; see the head of this file.
+/// The timers derived from a multiplier; see the module documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Timers {
     /// In milliseconds.
@@ -124,7 +126,7 @@ impl Timers {
         Duration::from_millis(1).saturating_mul(self.lease * of_lease / 100)
     }
 
-    /// For so long a voter that heard its leader gives nobody else a vote.
+    /// How long a voter refuses other candidates after hearing from its leader.
     pub(super) const fn lease(self) -> Duration {
         self.percent(100)
     }
@@ -144,45 +146,45 @@ impl Timers {
         self.percent(75)
     }
 
-    /// For so long after a quorum answered it a leader answers reads by itself.
+    /// How long after a quorum's acknowledgement the leader may serve reads locally.
     pub(super) const fn read_lease(self) -> Duration {
         self.percent(50)
     }
 
-    /// For so long a voter that was started again gives no vote: as long as a leader that it heard in
-    /// its last life may read by itself, and a fifth more, since clocks differ.
+    /// How long a restarted voter grants no vote: the read lease that its previous leader may still
+    /// hold, plus a fifth for clock drift.
     pub(super) const fn restart(self) -> Duration {
         self.percent(60)
     }
 
-    /// Who heard no leader for so long asks whether it is gone.
+    /// How long the leader may be silent before a voter probes its port.
     pub(super) const fn doubt(self) -> Duration {
         self.percent(70)
     }
 
-    /// How much longer than its lease a leader may be silent whose process is there.
+    /// Extra time beyond the lease for a silent leader whose process may still be running.
     pub(super) const fn patience(self) -> Duration {
         self.percent(40)
     }
 
-    /// The others may have heard the leader so much later than this voter did.
+    /// Allowance for other voters having heard from the leader slightly later than this voter.
     pub(super) const fn skew(self) -> Duration {
         self.percent(3)
     }
 
-    /// How long a leader that no quorum answers holds its heartbeats back: the others elect.
+    /// How long a leader without a quorum pauses its heartbeats, so that the others can elect.
     pub(super) const fn hold_back(self) -> Duration {
         self.percent(300)
     }
 
-    /// Who was not heard for so long, or no quorum, is no leader: four leases.
+    /// A leader that is silent, or has no quorum, for this long (four leases) is no longer reported
+    /// as the leader.
     pub(super) const fn silence(self) -> Duration {
         self.percent(400)
     }
 
-    /// How long a message with entries may take, fsync on the peer included: who needs longer counts
-    /// as silent. Longer than a heartbeat may, because giving up on a slow disk only makes it write
-    /// twice.
+    /// Deadline for a message with entries, including the peer's fsync. Longer than a heartbeat's
+    /// deadline, because giving up on a slow disk only makes it write the entries twice.
     pub(super) const fn append_deadline(self) -> Duration {
         self.silence()
     }
@@ -206,14 +208,14 @@ impl RaftConfig {
         let timers = self.timers();
         let config = Config {
             cluster_name: "quorate".to_owned(),
-            // openraft's own timers are off, see `pace`. What it calls by their names is the deadline of
-            // a heartbeat, the deadline of a vote, and the lease.
+            // openraft's own timers are off; see `pace`. The three intervals below therefore act as
+            // the heartbeat deadline, the vote deadline and the lease.
             enable_tick: false,
             heartbeat_interval: millis(timers.answer()),
             election_timeout_min: millis(timers.vote()),
             election_timeout_max: millis(timers.lease()),
-            // A restored leader could serve reads older than it served before: what is committed
-            // is not synced, only what is appended.
+            // A restored leader could serve reads older than it served before: entries are synced
+            // to disk, but the commit index is not.
             enable_leader_restore: Some(false),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_threshold),
             max_in_snapshot_log_to_keep: self.trailing_logs,
@@ -241,7 +243,7 @@ mod tests {
             let timers = Timers::of(multiplier);
             let round_trip = Duration::from_millis(round_trip);
             assert!(timers.answer() > round_trip + timers.skew());
-            // The next heartbeat may have waited for as long as one takes.
+            // The next heartbeat may be sent up to one interval later.
             assert!(timers.lease() > round_trip + timers.heartbeat());
             assert!(timers.lease() * 2 > round_trip * 2 + timers.heartbeat());
         }

@@ -1,8 +1,8 @@
-//! Locks that nobody may take for a while, because their session ended.
+//! Lock delays: a key cannot be locked for a while after the session that held it ends.
 //!
-//! The one that held such a lock may not know yet that it lost it. Each server counts by its own
-//! clock from the moment when it applied the end of the session, so the delay holds across a change
-//! of the leader, and begins anew when a server restarts.
+//! The previous holder may not know yet that it lost the lock. Each server measures the delay on
+//! its own clock from when it applied the session's end, so the delay survives a leader change and
+//! starts over when a server restarts.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -27,7 +27,7 @@ impl LockDelays {
             return;
         }
         let now = Instant::now();
-        // Nothing is read before it is written here, so a panic elsewhere spoils nothing.
+        // A panic cannot leave the map inconsistent, so a poisoned lock is safe to use.
         let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
         until.retain(|_, until| *until > now);
         for (key, delay) in &changes.lock_delays {

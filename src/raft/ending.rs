@@ -12,14 +12,13 @@ use crate::types::RaftId;
 /// what is left takes.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// How long [`Raft::step_down`] waits for the word of the next leader. Chosen: far longer than a
-/// round trip and the sync of a disk.
+/// How long [`Raft::step_down`] waits to hear from the next leader. Far longer than a round trip
+/// and the sync of a disk.
 const SETTLE_WITHIN: Duration = Duration::from_secs(2);
 
 impl Raft {
-    /// Returns when raft has failed, with the reason; never after [`Self::shutdown`]. A node
-    /// whose raft has failed does no part of its work any more: the process must end (hazard
-    /// R2).
+    /// Returns when raft has failed, with the reason; never after [`Self::shutdown`]. A node whose
+    /// raft has failed can do no useful work, so the process must exit.
     pub async fn failed(&self) -> String {
         let reason = self.ended().await;
         if self.inner.stopping.load(Ordering::Acquire) {
@@ -46,7 +45,8 @@ impl Raft {
             let _end: Option<()> = self.inner.machine_ended.lock().await.recv().await;
             "the state machine ended".to_owned()
         };
-        // The log first, which knows the file; then the core: if both ended, it knows why.
+        // Prefer the most specific reason: the log's names the file, and the core's explains why
+        // the state machine ended.
         tokio::select! {
             biased;
             reason = LogStore::failed(self.inner.log_failure.clone()) => reason,
@@ -55,10 +55,10 @@ impl Raft {
         }
     }
 
-    /// Hands leadership over as [`Self::transfer_leader`] does, and waits a moment until it is known
-    /// what became of the writes that this node took up while it led; says whether it is. The next
-    /// leader tells, at a port that is about to close: without its word those who wait for an answer
-    /// would never get one.
+    /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for the outcome of
+    /// the writes that this node accepted as leader. Returns whether all outcomes are known. Only
+    /// the next leader can report them, so closing the port earlier would leave the writers without
+    /// an answer.
     ///
     /// # Errors
     /// See [`TransferError`].
@@ -67,7 +67,7 @@ impl Raft {
         Ok(self.settle(SETTLE_WITHIN).await)
     }
 
-    /// Waits until all that is in the log now is applied, or was cut off it again.
+    /// Waits until every entry now in the log has been applied or truncated.
     pub(super) async fn settle(&self, within: Duration) -> bool {
         let last = self.status().last_log;
         let mut watch = self.watch_status();
@@ -82,8 +82,9 @@ impl Raft {
     /// see [`Self::step_down`]. All clones are stopped.
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Release);
-        // In a task of its own: where raft has failed and a caller was cut off while it waited for the
-        // reason, openraft panics here, and the process would end by that and not with its own word.
+        // Run in a separate task: openraft panics here if raft has failed and a caller was
+        // cancelled while waiting for the reason. That panic would end the process without
+        // reporting the real failure.
         let raft = self.inner.raft.clone();
         match tokio::spawn(async move { raft.shutdown().await }).await {
             Ok(Ok(())) => {}

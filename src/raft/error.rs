@@ -1,4 +1,4 @@
-//! What can go wrong in this room, and how openraft's errors become plain ones.
+//! The errors of this module, and conversions from openraft's errors.
 
 use std::error::Error;
 
@@ -16,7 +16,7 @@ use crate::types::RaftId;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RaftError {
-    /// A setting is not taken; nothing was opened.
+    /// A setting is invalid; nothing was opened.
     #[error("start raft")]
     Config(#[from] ConfigError),
     /// The log cannot be opened.
@@ -25,13 +25,13 @@ pub enum RaftError {
     /// The snapshots cannot be read.
     #[error("start raft")]
     Snapshot(#[from] SnapshotError),
-    /// What log and snapshot say together makes no state.
+    /// The state cannot be restored from the log and the snapshot.
     #[error("restore the state from log and snapshot: {reason}")]
     Restore {
         /// In openraft's words.
         reason: String,
     },
-    /// `initialize` on a node that has a log or gave a vote, or with a set that lacks it.
+    /// `initialize` was called on a node that has a log, has voted, or is not among the voters.
     #[error("found a cluster: {reason}")]
     Initialize {
         /// In openraft's words.
@@ -82,7 +82,7 @@ pub enum WriteError {
     TooLarge {
         /// Its size in bytes.
         bytes: usize,
-        /// What is taken, in bytes.
+        /// The limit, in bytes.
         max: usize,
     },
     /// Raft was shut down or failed; whether the write was done is not known.
@@ -93,7 +93,7 @@ pub enum WriteError {
     },
 }
 
-/// A read that cannot be answered here as fresh as asked.
+/// A read that this node cannot serve with the requested consistency.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
@@ -140,7 +140,7 @@ pub enum MembershipError {
         /// The raft node.
         id: RaftId,
     },
-    /// A learner lacks too much of the log, or is not heard of, to become a voter (hazard R6).
+    /// The learner lags too far or does not answer. As a voter it could stall the quorum.
     #[error("raft node {id} is not caught up: it has index {matched:?} of {last}")]
     Behind {
         /// The raft node.
@@ -150,7 +150,7 @@ pub enum MembershipError {
         /// The leader's last index.
         last: u64,
     },
-    /// The change would leave no voter, or makes no sense to openraft.
+    /// The change would leave no voter, or openraft rejects it.
     #[error("the raft configuration cannot be changed so: {reason}")]
     Refused {
         /// In openraft's words.
@@ -164,7 +164,7 @@ pub enum MembershipError {
     },
 }
 
-/// Leadership that was not handed over.
+/// A failed leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
@@ -174,7 +174,7 @@ pub enum TransferError {
         /// The leader as far as this node knows.
         leader: Option<Peer>,
     },
-    /// No other voter answered of late, or the one that was named is none.
+    /// No other voter answered recently, or the named node is not a voter that did.
     #[error("no other voter can take over leadership")]
     NoTarget,
     /// No other node leads after the time an election takes. This node takes no more writes in
@@ -184,12 +184,12 @@ pub enum TransferError {
         /// The raft node.
         id: RaftId,
     },
-    /// Another node leads now than the one that was named: that one was not quick enough.
+    /// A different node won the election before the named node could.
     #[error("raft node {by} took over leadership, and not {id}")]
     TookOver {
         /// The raft node that was named.
         id: RaftId,
-        /// The one that leads.
+        /// The new leader.
         by: RaftId,
     },
     /// Raft was shut down or failed.
@@ -200,20 +200,20 @@ pub enum TransferError {
     },
 }
 
-/// A message from a peer that is not answered.
+/// Why a peer's message was not handled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandleError {
-    /// It is meant for another raft node: its sender has an old address, or there was another
-    /// data directory here before. Nothing was done with it (hazards R1, R2, R4).
+    /// The message is for another raft node and was ignored. Either the sender has an outdated
+    /// address, or this server's data directory was replaced.
     #[error("message for raft node {wanted} reached raft node {own}")]
     NotForUs {
-        /// Whom it is meant for.
+        /// The intended receiver.
         wanted: RaftId,
-        /// Who got it.
+        /// The actual receiver.
         own: RaftId,
     },
-    /// It cannot be read, or breaks a bound. Nothing was done with it.
+    /// The message cannot be decoded or exceeds a limit, and was ignored.
     #[error("raft message cannot be read: {reason}")]
     Malformed {
         /// What is wrong with it.
@@ -235,7 +235,7 @@ impl HandleError {
     }
 }
 
-/// What ended raft, in the words of the room that met it. openraft wraps them into its own.
+/// The message of the innermost error, without the wrappers that openraft adds.
 pub(super) fn words(error: &(dyn Error + 'static)) -> String {
     let mut deepest = error;
     while let Some(source) = deepest.source() {
@@ -244,7 +244,7 @@ pub(super) fn words(error: &(dyn Error + 'static)) -> String {
     deepest.to_string()
 }
 
-/// The failure of a disk on its way through openraft: our line, and nothing around it.
+/// Carries a storage error's message through openraft unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct OwnWords(String);
@@ -281,7 +281,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
             ClientWriteError::LogEntryDiscarded(forward) => Self::Uncertain {
                 leader: leader_of(forward),
             },
-            // Neither belongs to a plain write; nothing was written, so try again.
+            // Neither error applies to a plain write. Nothing was written, so the caller may retry.
             ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_) => Self::NotLeader { leader: None },
         }

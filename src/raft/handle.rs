@@ -1,5 +1,5 @@
-//! The handle of a raft node: starting, founding, writing, reading, listening. How it
-//! ends is in `ending.rs`.
+//! The handle of a raft node: start, bootstrap, writes, reads and incoming messages. Shutdown is in
+//! `ending.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,14 +30,14 @@ use crate::host::Storage;
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
 
-/// How long a leader waits for a quorum to confirm what it wrote. Chosen: an election takes a
-/// fifth of it, so a leader that waited so long is cut off.
+/// How long a leader waits for a quorum to confirm what it wrote. An election takes a fifth of
+/// this, so a leader that waits this long is cut off.
 pub(super) const CONFIRM_DEADLINE: Duration = Duration::from_secs(10);
 
-/// How fresh a read must be (agent reference, 3.4).
+/// The consistency that a read requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// As of the leader's lease: no message is sent while the lease runs. Fresh as long as
+    /// Relies on the leader's lease and sends no message while it is valid. Linearizable as long as
     /// clocks run at about the same speed.
     Lease,
     /// A quorum confirms the leader after the read began.
@@ -61,13 +61,13 @@ pub(super) struct Inner {
     /// The term whose leadership this node gave away, plus one; 0 for none. See [`lease`].
     barred: AtomicU64,
     pub(super) stopping: AtomicBool,
-    /// Tells that the log takes no more writes.
+    /// Signals that the log has failed and accepts no more writes.
     pub(super) log_failure: Option<Failure>,
-    /// Tells that the log has a vote of this life.
+    /// Signals that a vote has been persisted since this node started.
     voted: watch::Receiver<bool>,
-    /// Ends with the state machine.
+    /// Closes when the state machine is dropped.
     pub(super) machine_ended: Mutex<mpsc::Receiver<()>>,
-    /// Ends with the log.
+    /// Closes when the log is dropped.
     pub(super) closed: Mutex<Closed>,
 }
 
@@ -81,7 +81,7 @@ impl fmt::Debug for Raft {
 
 impl Raft {
     /// Starts a raft node: opens `raft/log` and `raft/snapshots` in the storage, and restores the
-    /// state. It neither founds nor joins anything.
+    /// state. It does not bootstrap or join a cluster.
     ///
     /// # Errors
     /// `Config`, `Log`, `Snapshot`, `Restore`. Nothing runs after an error.
@@ -144,8 +144,8 @@ impl Raft {
         })
     }
 
-    /// Whether nothing was ever said: no log entry, no vote given. Such a node is blank in the
-    /// sense of founding (design, section 5).
+    /// Whether this node has no log entry and has never voted. Only such a node may take part in
+    /// bootstrapping a cluster.
     ///
     /// # Errors
     /// `Stopped`.
@@ -156,8 +156,8 @@ impl Raft {
             .map_err(|fatal| RaftError::stopped(&fatal))
     }
 
-    /// Waits until something that ends [`Self::is_pristine`] is written in this life, and on disk;
-    /// for ever, if this node ends before.
+    /// Waits until this run has persisted a vote, which ends [`Self::is_pristine`]. Never returns
+    /// if the node stops first.
     pub async fn has_spoken(&self) {
         let mut voted = self.inner.voted.clone();
         if voted.wait_for(|voted| *voted).await.is_err() {
@@ -165,9 +165,9 @@ impl Raft {
         }
     }
 
-    /// Founds a cluster of these voters and stands for election at once. Only a founding
-    /// decision may call it, on one server only (invariant I2, hazards R3 and R11). Returns once
-    /// the first entry is on this node's disk.
+    /// Creates a cluster of these voters and starts an election at once. Call it only when the
+    /// bootstrap protocol decides so, and on one server only: calls with different voter sets could
+    /// create two clusters. Returns once the first entry is on this node's disk.
     ///
     /// # Errors
     /// `Initialize` if this node is not pristine or not in the set; `Stopped`.
@@ -181,14 +181,14 @@ impl Raft {
         })
     }
 
-    /// Writes a command to the log, waits until it is committed and applied here, and gives what
-    /// it came to. Only the leader can.
+    /// Writes a command to the log, waits until it is committed and applied here, and returns its
+    /// result. Works only on the leader.
     ///
     /// # Errors
     /// See [`WriteError`].
     ///
     /// # Cancel safety
-    /// Dropped, the command may be written all the same.
+    /// The command may still be written after the future is dropped.
     pub async fn write(&self, command: Command) -> Result<Applied, WriteError> {
         let bytes = packed_len(&command);
         if bytes > COMMAND_BYTES_MAX {
@@ -203,8 +203,8 @@ impl Raft {
         }
     }
 
-    /// Waits until openraft takes writes again, if it does not because the last answer of a quorum
-    /// is too old. One that gets none for two leases is asked all the same, and refuses.
+    /// openraft rejects writes while the quorum's last acknowledgement is too old, so this waits
+    /// for the next one. After two leases it returns anyway, and openraft rejects the write.
     pub(super) async fn await_lease(&self) {
         let lease = self.inner.timers.lease();
         let mut metrics = self.inner.metrics.clone();
@@ -219,7 +219,7 @@ impl Raft {
     }
 
     /// Returns once [`Self::state`] is as fresh as asked: it holds every write that was
-    /// acknowledged before the call. Only the leader can.
+    /// acknowledged before the call. Works only on the leader.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -232,7 +232,7 @@ impl Raft {
                 if self.is_lease_held(lease) {
                     return Ok(());
                 }
-                // The lease does not run, as at the start of a term: heartbeats renew it.
+                // There is no valid lease, for example at the start of a term. Heartbeats renew it.
                 LinearizerOption::new(Some(lease), true)
             }
             Freshness::Quorum => ReadPolicy::ReadIndex.into(),
@@ -257,20 +257,19 @@ impl Raft {
         lease::holds(&metrics, barred, lease)
     }
 
-    /// Ends reads under the lease for the present term: leadership is about to be given away.
+    /// Disables lease reads for this term, because leadership is about to be transferred.
     pub(super) fn bar_lease(&self, term: u64) {
         self.inner
             .barred
             .fetch_max(term.saturating_add(1), Ordering::AcqRel);
     }
 
-    /// The state as it stands here; O(1).
+    /// This node's current state; O(1).
     pub fn state(&self) -> State {
         self.inner.published.state()
     }
 
-    /// Waits for changes of what a query asks for: all that are in [`Self::state`] after this call
-    /// and were not before.
+    /// Watches for changes that affect a query and reach [`Self::state`] after this call.
     pub(crate) fn watch(&self, query: &Query) -> Watch {
         self.inner.published.watch(query)
     }
@@ -280,13 +279,13 @@ impl Raft {
         self.inner.published.is_lock_delayed(key)
     }
 
-    /// Follows the index up to which entries are in [`Self::state`]; 0 while there are none.
+    /// Watches the index of the last entry applied to [`Self::state`]; 0 before the first.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.inner.published.applied()
     }
 
-    /// Since this node last heard from a leader, itself included; none if it never held anything.
-    /// Costs less than the whole [`Self::status`].
+    /// Time since this node last heard from a leader: zero on the leader, `None` if no entry was
+    /// ever applied. Cheaper than [`Self::status`].
     pub(crate) fn state_age(&self) -> Option<Duration> {
         let metrics = self.inner.metrics.borrow_watched();
         metrics.last_applied?;
@@ -297,7 +296,7 @@ impl Raft {
         Some(heard.map(|heard| heard.elapsed()).unwrap_or_default())
     }
 
-    /// What this node does and knows.
+    /// This node's current raft status.
     pub fn status(&self) -> Status {
         self.watch_status().status()
     }
@@ -313,16 +312,16 @@ impl Raft {
         self.inner.timers.heartbeat()
     }
 
-    /// Takes a message that a peer's [`Transport`] sent, and gives the answer to send back.
+    /// Handles a message that a peer's [`Transport`] sent, and returns the answer to send back.
     ///
-    /// The caller has checked the cluster id. A message that makes this node speak for a cluster
-    /// (any but a pre-vote) ends [`Self::is_pristine`].
+    /// The caller has checked the cluster id. Any message except a pre-vote ties this node to a
+    /// cluster and ends [`Self::is_pristine`].
     ///
     /// # Errors
     /// See [`HandleError`]; tell the sender.
     ///
     /// # Cancel safety
-    /// Dropped, the message may be acted on all the same.
+    /// The message may still take effect after the future is dropped.
     pub async fn handle(&self, payload: Bytes) -> Result<Bytes, HandleError> {
         Box::pin(self.inner.inbox.take(payload)).await
     }
@@ -335,10 +334,10 @@ impl Raft {
         self.inner.inbox.inspect(payload)
     }
 
-    /// Tells where a peer of the configuration lives now; a node that is not in it is ignored.
-    /// Call it on every server, leader or not, whenever a peer says so itself: it is the only
-    /// way to a quorum when most addresses have changed. The configuration follows by
-    /// [`Self::update_peer`] once there is a leader.
+    /// Records a peer's current address; ignores nodes outside the configuration. Call it on every
+    /// server, leader or not, whenever a peer announces its address: when most addresses have
+    /// changed, this is the only way to regain a quorum. [`Self::update_peer`] updates the
+    /// configuration once there is a leader.
     pub fn learn_address(&self, id: RaftId, addr: SocketAddr) {
         let metrics = self.inner.metrics.borrow_watched();
         if let Some(peer) = metrics.membership_config.get_node(&id) {
@@ -360,7 +359,8 @@ impl Raft {
         while snapshot.map(|(index, _)| index) < applied {
             let triggered = self.inner.raft.trigger().snapshot().await;
             triggered.map_err(|fatal| RaftError::stopped(&fatal))?;
-            // One that was under way before the call may come first, and ours was then ignored.
+            // If an earlier snapshot was still in progress, our trigger was ignored; hence the
+            // loop.
             let made = watch.wait_for(|status| status.snapshot != snapshot).await?;
             snapshot = made.snapshot;
         }
@@ -368,8 +368,7 @@ impl Raft {
     }
 }
 
-/// For how long after its start a node gives no vote: not at all if it never heard a leader, or has no
-/// other to vote for.
+/// How long a node grants no vote after starting. Zero if it is pristine or the only voter.
 async fn wait_to_vote(
     raft: &openraft::Raft<TypeConfig, Machine>,
     timers: Timers,

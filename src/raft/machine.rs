@@ -1,8 +1,8 @@
 //! The state machine: applies committed entries to [`State`] in order and shows the result to
 //! readers, who never wait for it.
 //!
-//! What is applied is published before its writer hears of it: whoever was told that a write
-//! succeeded finds it in the state that the leader shows. Reads under a lease rely on it.
+//! A change is published before it is acknowledged, so a client whose write succeeded always finds
+//! it in the leader's state. Lease reads rely on this.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::watchers::{Watch, Watchers};
 use crate::state::{Applied, Changes, Query, State};
 
 /// Entries that are applied before the state is published and their writers are answered. Bounds
-/// how long the first of a long run waits for the last.
+/// how long the first entry of a large batch waits for the last.
 const APPLY_BATCH: usize = 256;
 
 /// What readers see.
@@ -43,7 +43,7 @@ impl Published {
         self.applied.subscribe()
     }
 
-    /// Waits for changes of what a query asks for, from now on.
+    /// Watches for future changes that affect a query.
     pub(super) fn watch(&self, query: &Query) -> Watch {
         self.watchers.enter(self.state.load().topics(query))
     }
@@ -60,7 +60,7 @@ impl Published {
     }
 }
 
-/// The state and how far the log went into it.
+/// The state and the last log entry applied to it.
 #[derive(Debug)]
 pub(super) struct Machine {
     state: State,

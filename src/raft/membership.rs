@@ -2,7 +2,7 @@
 //! time, each committed before it returns.
 //!
 //! # Cancel safety
-//! A call that is dropped may take effect all the same.
+//! A change may still take effect after its future is dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::status::{PeerStatus, Status};
 use super::type_config::{Payload, Peer, TypeConfig};
 use crate::types::RaftId;
 
-/// How many entries a learner may lack and still be promoted. Chosen: what a leader sends in one
+/// How many entries a learner may lack and still be promoted. This is what a leader sends in one
 /// message, so a promotion does not wait for a long catch-up.
 const PROMOTE_LAG_MAX: u64 = 1024;
 
@@ -40,8 +40,8 @@ impl Raft {
         self.append(add).await
     }
 
-    /// Gives a learner a vote. How long it must have been stable is autopilot's to judge; that it
-    /// answers and has nearly all of the log is checked here (hazard R6).
+    /// Promotes a learner to voter. Checks that it answers and has nearly all of the log, because a
+    /// lagging voter could stall the quorum. Autopilot decides how long it must have been stable.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -64,9 +64,9 @@ impl Raft {
         self.append(promote).await
     }
 
-    /// Takes a node out of the configuration, voter or learner; one that is not in it is no
-    /// error. Whether the rest keeps a quorum is the caller's to judge. A leader that removes
-    /// itself leads until the change is committed, and then hands over.
+    /// Removes a voter or learner from the configuration; an unknown node is not an error. The
+    /// caller must check that the rest keeps a quorum. A leader that removes itself leads until the
+    /// change is committed, and then hands over.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -85,8 +85,9 @@ impl Raft {
         self.append(remove).await
     }
 
-    /// Writes a new address or name of a node into the configuration. The caller has it from the
-    /// node itself; that messages cannot reach a wrong node is checked by their receiver.
+    /// Writes a new address or name of a node into the configuration. The caller must have learned
+    /// it from that node. A wrong address is safe, because receivers reject messages meant for
+    /// another raft id.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -96,7 +97,7 @@ impl Raft {
         if known.peer == peer {
             return Ok(());
         }
-        // At once, for the change itself may need the peer's consent.
+        // Use the address at once: committing the change may need this peer's acknowledgement.
         self.learn_address(id, peer.rpc_addr);
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, peer)]));
         self.await_lease().await;
@@ -104,7 +105,7 @@ impl Raft {
         confirmed(changing).await
     }
 
-    /// Hands leadership to a voter, or to the one that has most of the log, and waits until
+    /// Hands leadership to the given voter, or else to the most up-to-date voter, and waits until
     /// another node is known to lead. From the call on this node takes no writes in its term.
     ///
     /// # Errors
@@ -139,7 +140,7 @@ impl Raft {
         }
     }
 
-    /// The status, if this node leads; else who does.
+    /// The status if this node leads; otherwise the known leader, as the error.
     fn leading(&self) -> Result<Status, Option<Peer>> {
         let status = self.status();
         if status.is_leader() {
@@ -149,15 +150,16 @@ impl Raft {
         }
     }
 
-    /// Whether a peer answered within two leases: over a slow link answers are older than one.
+    /// Whether a peer answered within two leases. One lease would be too short on a slow link.
     fn is_answering(&self, peer: &PeerStatus) -> bool {
         let recent = self.inner.timers.lease() * 2;
         peer.last_answer.is_some_and(|ago| ago <= recent)
     }
 
-    /// Writes the configuration with one edit, as one entry: at most one voter more or less, for
-    /// which any two majorities meet (Raft dissertation, section 4.1). So no leader can leave a
-    /// change half done. openraft checks the bound, and that nothing came in between.
+    /// Writes an edited configuration as a single entry, so no leader can leave a change half done.
+    /// This is safe if at most one voter is added or removed, because old and new majorities then
+    /// overlap (Raft dissertation, section 4.1). openraft checks that, and that no other change
+    /// came in between.
     async fn append(&self, edit: impl FnOnce(&mut Members)) -> Result<(), MembershipError> {
         let observed = Arc::clone(&self.inner.metrics.borrow_watched().membership_config);
         let mut members = Members {
@@ -190,7 +192,7 @@ struct Members {
     nodes: BTreeMap<RaftId, Peer>,
 }
 
-/// Waits for a change to be committed, but not for ever: a leader without a quorum never hears.
+/// Waits for a change to commit, with a deadline: without a quorum it would wait forever.
 async fn confirmed<R>(
     changing: impl Future<Output = Result<R, OpenraftError>>,
 ) -> Result<(), MembershipError> {

@@ -1,17 +1,16 @@
-//! Consensus: openraft in a shell, so that no other room knows that it is openraft.
+//! Consensus. Wraps openraft so that no other module depends on it.
 //!
-//! The room keeps the log and the vote on disk, applies committed commands to [`State`], makes
+//! This module keeps the log and the vote on disk, applies committed commands to [`State`], makes
 //! and installs snapshots, and turns openraft's metrics and errors into plain values. It decides
-//! nothing about who belongs to the cluster: [`Raft::initialize`] is called by a founding decision
-//! only (design, section 5), and peers are added, promoted and removed by whoever leads.
+//! nothing about membership: [`Raft::initialize`] is called only by the bootstrap protocol, and
+//! peers are added, promoted and removed by the leading agent.
 //!
 //! It does not know sockets or gossip. Messages leave by [`Transport`] and arrive by
-//! [`Raft::handle`]. Each names the raft node it is meant for and is refused by any other, which
-//! is half of the guard against hazards R1 and R2 of the raft study; the other half, the cluster
-//! id, is named by the frame that carries the message.
+//! [`Raft::handle`]. Each names the raft node it is meant for and is refused by any other. The
+//! frame that carries a message also names the cluster id. Together these checks keep a wiped
+//! server from answering for its former self, and the logs of two clusters from mixing.
 //!
-//! Rules come from the raft study (hazards R1 to R12), design sections 4, 5 (I7, I8), 7 and 9, and
-//! openraft 0.10.0-alpha.37 by file where a comment says so.
+//! Comments about openraft's behaviour refer to version 0.10.0-alpha.37.
 //!
 //! ```text
 //! Raft (handle) --> openraft core --> log      votes and entries, fsync before acknowledgement

@@ -1,13 +1,13 @@
-//! Work on the raft data of a stopped server: looks at it, and gives it another configuration
-//! (raft study, hazard R10).
+//! Inspects the raft data of a stopped server and replaces its configuration, to recover from a
+//! permanent loss of quorum.
 //!
-//! Decides nothing: who shall vote, and whether the cluster goes on under its id, is the caller's
-//! to say. The caller holds the data directory's lock, so that nothing else writes meanwhile.
+//! The caller chooses the voters and whether the cluster keeps its id. The caller holds the data
+//! directory's lock, so that nothing else writes meanwhile.
 //!
 //! A new configuration is written as a snapshot that ends at some entry of the log and takes the
-//! place of all entries up to there. The vote stays as it is: a server never votes twice in a
-//! term, whoever rewrote its configuration. Both steps may be done again after a crash, with the
-//! same outcome.
+//! place of all entries up to there. The vote stays as it is: a server never votes twice in a term,
+//! even after a recovery. Writing the snapshot and purging the log are both idempotent, so they can
+//! be repeated after a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -47,7 +47,7 @@ pub enum OfflineError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The configuration has no voter, or makes no sense to openraft.
+    /// The configuration has no voter, or openraft rejects it.
     #[error("the raft configuration cannot be written: {reason}")]
     Refused {
         /// In openraft's words.
@@ -55,14 +55,14 @@ pub enum OfflineError {
     },
 }
 
-/// Up to where the log goes into the state that is kept.
+/// How much of the log is applied to the new snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
-    /// To its end: entries of which nobody knows any more whether they are committed count as
-    /// committed. For a server that goes on alone.
+    /// The whole log. Entries that may or may not have been committed count as committed. For a
+    /// server that continues alone.
     Last,
-    /// To what is known to be committed, and behind the last configuration in the log. The rest
-    /// stays in the log and is committed, or not, by those who vote from now on.
+    /// Up to the known commit index or the last configuration entry, whichever is later. The rest
+    /// stays in the log for the new voters to commit or discard.
     Committed,
 }
 
@@ -86,7 +86,7 @@ pub struct Stored {
     pub last: Option<(u64, u64)>,
     /// Index and term of the last entry that the snapshot covers.
     pub snapshot: Option<(u64, u64)>,
-    /// Index up to which entries are known to be committed. More may be: the mark is not synced.
+    /// The recorded commit index. It is not synced, so later entries may be committed too.
     pub committed: Option<u64>,
     /// The last configuration, committed or not, sorted by name.
     pub peers: Vec<StoredPeer>,
@@ -110,7 +110,7 @@ impl Stored {
 /// Looks at the raft data below a data directory; changes nothing. Blocks.
 ///
 /// # Errors
-/// See [`OfflineError`]; `Nothing` is none.
+/// Any [`OfflineError`] except `Nothing`.
 pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
     let data = Data::read(dir, own)?;
     let mut peers = data.last_configuration(dir)?;
@@ -128,7 +128,7 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
 /// Writes the state, up to an entry of the log, as a snapshot of another configuration. Blocks.
 ///
 /// # Errors
-/// See [`OfflineError`]; what was there is untouched then.
+/// See [`OfflineError`]. The existing data is unchanged after an error.
 pub fn write_snapshot(
     dir: &Path,
     own: RaftId,
@@ -153,7 +153,7 @@ pub fn write_snapshot(
     .map_err(|error| OfflineError::Refused {
         reason: error.to_string(),
     })?;
-    // Whoever names a server for the new configuration wants it, whatever was said before.
+    // Naming a server in the new configuration cancels its earlier removal.
     replay.state.readmit(peers.iter().map(|peer| peer.id));
     let meta = SnapshotMeta {
         last_log_id: end,
@@ -174,7 +174,7 @@ pub fn drop_covered(dir: &Path, own: RaftId) -> Result<(), OfflineError> {
     }
 }
 
-/// A state on its way through the log.
+/// The state while the log is being replayed.
 #[derive(Debug, Clone, Default)]
 struct Replay {
     state: State,

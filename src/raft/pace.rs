@@ -1,15 +1,13 @@
-//! When a leader speaks, and when a voter stands for election.
+//! Schedules a leader's heartbeats and a voter's elections.
 //!
-//! openraft can do both by timers of its own. They are off, for they tie everything to one
-//! interval: what comes between two heartbeats is also the time in which each must be answered, so
-//! a leader that notices nothing within a second could not lead over a slow link. Why the times
-//! here are sound is said in [`config`](super::config). Votes, terms and logs stay openraft's; a
-//! voter that stands here too early asks first, and is refused ([Pre-Vote]).
+//! openraft's own timers are off, because they use the heartbeat interval as the heartbeat deadline
+//! too: fast failure detection would then rule out slow links. [`config`](super::config) explains
+//! the times used here. openraft still handles votes, terms and logs, and an election started too
+//! early fails harmlessly in [Pre-Vote].
 //!
-//! A voter stands once the lease of the leader is over, if the leader's port says that its process
-//! is gone. A leader that is merely silent gets more time. Voters take turns, in the order of their
-//! ids and without the leader that was lost, so that they do not take each other's votes. A turn
-//! lasts as long as a vote may take.
+//! A voter starts an election when the leader's lease expires, if a probe shows that the leader is
+//! gone. A leader that is merely silent gets more time. To avoid split votes, voters take turns in
+//! the order of their ids, skipping the lost leader. A turn lasts as long as the vote deadline.
 //!
 //! [Pre-Vote]: https://openraft.rs/docs/
 
@@ -30,7 +28,7 @@ use crate::types::RaftId;
 /// The part of openraft's status that changes with votes, leaders and configurations only.
 type Node = openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
-/// Paces one raft node.
+/// Drives the timers of one raft node.
 pub(super) struct Pace {
     pub(super) raft: openraft::Raft<TypeConfig, Machine>,
     pub(super) inbox: Arc<Inbox>,
@@ -38,21 +36,21 @@ pub(super) struct Pace {
     pub(super) timers: Timers,
 }
 
-/// What a voter knows about the time since it heard a leader.
+/// The inputs of a voter's election timer.
 #[derive(Debug, Clone, Copy)]
 struct Quiet {
-    /// When it may vote for the first time in this life.
+    /// The earliest time at which this node may vote after starting.
     since: Instant,
     /// When a leader was heard last.
     heard: Option<Instant>,
-    /// There is no leader to be patient with: its process is gone, or nobody is known to lead.
+    /// The leader's process is gone, or no leader is known, so no extra wait applies.
     is_gone: bool,
-    /// When a vote was given last, or this voter stood.
+    /// When this voter last granted a vote or started an election.
     voted: Option<Instant>,
 }
 
 impl Quiet {
-    /// When a voter stands; `turn` is how many others come before it.
+    /// When to start an election. `turn` is the number of voters ahead of this voter.
     fn stands_at(self, timers: Timers, turn: u32) -> Instant {
         let patience = if self.is_gone {
             timers.skew()
@@ -67,11 +65,11 @@ impl Quiet {
     }
 }
 
-/// The place of a voter among those that may lead next.
+/// A voter's position in the order in which voters start elections.
 #[derive(Debug, PartialEq, Eq)]
 struct Seat {
     turn: u32,
-    /// Whom it last took for the leader.
+    /// The last known leader.
     leader: Option<(RaftId, Peer)>,
 }
 
@@ -80,15 +78,15 @@ impl Pace {
     pub(super) async fn run(self) {
         let mut node = self.raft.server_metrics();
         let mut voted = None;
-        // Each gives nothing once raft has ended.
+        // Both return `None` once raft has stopped.
         while self.follow(&mut node, voted).await.is_some() && self.lead(&mut node).await.is_some()
         {
-            // Whoever deposed this leader is about to lead.
+            // Give the candidate that deposed this leader time to win.
             voted = Some(Instant::now());
         }
     }
 
-    /// Speaks to the others until this node leads no more.
+    /// Sends heartbeats for as long as this node leads.
     async fn lead(&self, node: &mut Node) -> Option<()> {
         let mut beat = interval(self.timers.heartbeat());
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -126,7 +124,8 @@ impl Pace {
         Some(())
     }
 
-    /// Takes the next step that time asks for, unless a leader was heard meanwhile.
+    /// Waits for the next timed step (probe or election) and takes it, unless a leader is heard
+    /// first.
     async fn wait(&self, quiet: &mut Quiet, seat: Option<Seat>) -> Option<()> {
         let Some(seat) = seat else {
             return std::future::pending().await;
@@ -156,8 +155,8 @@ fn leads(node: &Node) -> bool {
     node.borrow_watched().state == ServerState::Leader
 }
 
-/// The seat of a node; none if it has no vote. A leader that was heard in this life and is silent
-/// has no turn.
+/// This node's position in the election order; `None` if it is not a voter. A leader heard since
+/// startup is skipped, because the election would replace it.
 fn seat(node: &Node, is_led: bool) -> Option<Seat> {
     let node = node.borrow_watched();
     let membership = &node.membership_config;

@@ -1,4 +1,4 @@
-//! What raft says of itself, as plain values.
+//! Raft's status as plain values.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::network::Inbox;
 use super::type_config::{LogId, Peer, TypeConfig};
 use crate::types::RaftId;
 
-/// What a raft node does.
+/// The role of a raft node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerState {
     /// It takes entries and has no vote; also a node that belongs to no cluster yet.
@@ -30,7 +30,7 @@ pub enum ServerState {
 }
 
 impl ServerState {
-    /// The word of `info` (agent reference, 4.4). Consul calls a node without a vote a follower.
+    /// The name that the `info` command prints. Consul shows a non-voter as a follower.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Learner | Self::Follower => "Follower",
@@ -41,17 +41,17 @@ impl ServerState {
     }
 }
 
-/// A raft node as one moment shows it.
+/// The status of a raft node at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     /// The raft node.
     pub id: RaftId,
-    /// What it does.
+    /// Its role.
     pub state: ServerState,
     /// Its term; 0 before it ever gave a vote or heard a leader.
     pub term: u64,
-    /// Who leads its term, as far as it knows; none once the leader was silent for four leases,
-    /// or no quorum answered it for so long.
+    /// The known leader of its term. `None` once the leader has been silent, or without a quorum,
+    /// for four leases.
     pub leader: Option<(RaftId, Peer)>,
     /// Index and term of its last log entry; none while there is none. The first index is 0.
     pub last_log: Option<(u64, u64)>,
@@ -61,14 +61,14 @@ pub struct Status {
     pub applied: Option<u64>,
     /// Index and term of the last entry that its snapshot covers.
     pub snapshot: Option<(u64, u64)>,
-    /// The raft configuration it goes by, committed or not, sorted by raft id.
+    /// The raft configuration in effect, committed or not, sorted by raft id.
     pub peers: Vec<PeerStatus>,
     /// Index of that configuration.
     pub membership_index: Option<u64>,
     /// That configuration is committed.
     pub is_membership_settled: bool,
-    /// Since it last heard from a leader: nothing on the leader itself, none before the first
-    /// time in this life.
+    /// Time since it last heard from a leader. Zero on the leader; `None` if it has heard no leader
+    /// since starting.
     pub last_contact: Option<Duration>,
     /// Why raft has stopped, if it has.
     pub failure: Option<String>,
@@ -85,7 +85,8 @@ pub struct PeerStatus {
     pub is_voter: bool,
     /// Last index it is known to have; only the leader knows.
     pub matched: Option<u64>,
-    /// Since it last answered the leader, measured from the sending; only the leader knows.
+    /// Time since the leader sent the last message that this peer answered. Known only on the
+    /// leader.
     pub last_answer: Option<Duration>,
 }
 
@@ -95,7 +96,7 @@ impl Status {
         self.state == ServerState::Leader
     }
 
-    /// Whether the leader that it names was heard of late.
+    /// Whether this node recently heard from the leader or, if it leads, from a quorum.
     fn is_led(&self, silence: Duration) -> bool {
         let is_fresh = |ago: Option<Duration>| ago.is_some_and(|ago| ago <= silence);
         if !self.is_leader() {
@@ -124,7 +125,7 @@ impl Status {
     }
 }
 
-/// openraft's own status, as it follows it.
+/// A receiver of openraft's metrics.
 pub(super) type Metrics = openraft::alias::WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
 type DataMetrics =
     openraft::alias::WatchReceiverOf<TypeConfig, openraft::metrics::RaftDataMetrics<TypeConfig>>;
@@ -135,8 +136,8 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
-    /// A leader that was not heard for so long, or heard no quorum, is none: without a quorum
-    /// the term stands still, and openraft names the last leader of the term for ever.
+    /// After this long without contact or without a quorum, no leader is reported. openraft would
+    /// name the last leader forever, because the term does not advance without a quorum.
     silence: Duration,
 }
 
@@ -165,7 +166,7 @@ impl StatusWatch {
         let last_log = self.data.borrow_watched().last_log.as_ref().map(place);
         let metrics = self.metrics.borrow_watched().clone();
         let mut status = plain(&metrics);
-        // Two channels are read; the newer of two views of the log's end is the true one.
+        // The end of the log comes from the data metrics, which are a separate channel.
         status.last_log = last_log;
         status.last_contact = if status.is_leader() {
             Some(Duration::ZERO)
@@ -179,8 +180,8 @@ impl StatusWatch {
         status
     }
 
-    /// Waits for the next change. On a leader every answer of a peer is one, so about a dozen
-    /// come per second without any load: prefer [`Self::wait_for`].
+    /// Waits for the next change. On a leader every peer's answer counts as a change, so about a
+    /// dozen come per second without any load: prefer [`Self::wait_for`].
     ///
     /// # Errors
     /// `Stopped` once raft has ended.
@@ -197,7 +198,7 @@ impl StatusWatch {
         }
     }
 
-    /// Waits until the status is as wanted, and gives it.
+    /// Waits for a status that satisfies `is_wanted` and returns it.
     ///
     /// # Errors
     /// `Stopped` once raft has ended.

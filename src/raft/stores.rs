@@ -1,4 +1,4 @@
-//! Opens what a raft node keeps: its log and its snapshots, which must be of one piece.
+//! Opens a raft node's log and snapshots, and checks that they belong together.
 
 use std::sync::Arc;
 

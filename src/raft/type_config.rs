@@ -1,7 +1,7 @@
 //! The types that openraft is instantiated with, and short names for what follows from them.
 //!
 //! One leader per term (`leader_id_std`): log ids then compare by term and index alone, as in the
-//! raft paper (raft study, below the table of hazards).
+//! raft paper.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -17,14 +17,14 @@ use crate::types::{NodeId, RaftId};
 pub struct Peer {
     /// The agent that runs the raft node. It stays when a wiped agent gets a new raft id.
     pub node_id: NodeId,
-    /// Name of the agent, for people; nothing is decided by it.
+    /// The agent's name, for display only.
     pub name: String,
     /// Where it takes raft messages; port 8300 by default.
     pub rpc_addr: SocketAddr,
 }
 
-/// A command on its way through the log. `Debug` and `Display` say its size and nothing of what
-/// it holds: openraft prints entries into its own log lines.
+/// A command in the log. `Debug` and `Display` hide its contents, because openraft prints entries
+/// in its own log lines.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Proposal(pub(super) Command);
 
@@ -60,15 +60,15 @@ pub(super) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(super) type Payload = openraft::alias::PayloadOf<TypeConfig>;
 /// Term, candidate, and whether a quorum granted.
 pub(super) type Vote = openraft::alias::VoteOf<TypeConfig>;
-/// A raft configuration and where in the log it stands.
+/// A raft configuration and its position in the log.
 pub(super) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 /// What a snapshot covers.
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot: what it covers, and the state itself, which costs nothing to clone.
 pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, State>;
 
-/// How many bytes a value takes in postcard; nothing is written. A value that cannot be written
-/// counts as endless.
+/// The size of a value in postcard, computed without writing it; `usize::MAX` if it cannot be
+/// serialized.
 pub(super) fn packed_len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
         .unwrap_or(usize::MAX)

@@ -1,7 +1,7 @@
-//! Those who wait for a change of the state, by what they wait for.
+//! The watches of blocking queries, indexed by topic and by key prefix.
 //!
-//! A write costs one look-up per topic that it touched and per length of prefix that is waited
-//! for, however many wait for something else.
+//! A write costs one lookup per topic that it touched and per distinct length of watched prefixes,
+//! however many other watches exist.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,10 +13,10 @@ use crate::state::{Changes, Interest, Topic};
 
 type Waiters = HashMap<u64, Arc<Notify>>;
 
-/// Everybody who waits.
+/// All registered watches.
 #[derive(Debug, Default)]
 pub(super) struct Watchers {
-    /// How many wait: while nobody does, a write takes no lock.
+    /// The number of watches. While it is zero, a write takes no lock.
     count: AtomicUsize,
     waiting: Mutex<Waiting>,
 }
@@ -30,7 +30,7 @@ struct Waiting {
     lengths: BTreeMap<usize, usize>,
 }
 
-/// A place among those who wait; dropped, it is given up.
+/// A registered watch. Dropping it unregisters it.
 #[derive(Debug)]
 pub(crate) struct Watch {
     id: u64,
@@ -43,7 +43,7 @@ impl Watch {
     /// Returns once something was changed since the call before, or since the watch was made.
     ///
     /// # Cancel safety
-    /// Dropped, it forgets no change.
+    /// No change is lost if the future is dropped.
     pub(crate) async fn changed(&self) {
         self.notify.notified().await;
     }
@@ -57,11 +57,11 @@ impl Drop for Watch {
 
 impl Watchers {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        // Each change of the maps is complete in itself, so a panic elsewhere spoils nothing.
+        // Each update leaves the maps consistent, so a poisoned lock is safe to use.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits from now on: what is published after this call is told.
+    /// Registers a watch for changes published after this call.
     pub(super) fn enter(self: &Arc<Self>, interest: Interest) -> Watch {
         let notify = Arc::new(Notify::new());
         let mut waiting = self.lock();
@@ -83,7 +83,7 @@ impl Watchers {
         self.count.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Wakes those for whom something changed.
+    /// Wakes the watches that these changes affect.
     pub(super) fn wake(&self, changes: &Changes) {
         if self.count.load(Ordering::Acquire) == 0 {
             return;
@@ -94,7 +94,7 @@ impl Watchers {
         }
     }
 
-    /// Wakes everybody: the whole state is another.
+    /// Wakes all watches, after the whole state was replaced.
     pub(super) fn wake_all(&self) {
         let waiting = self.lock();
         let all = waiting.by_topic.values().chain(waiting.by_prefix.values());
@@ -160,7 +160,7 @@ impl Waiting {
     }
 }
 
-/// Takes one out; true if it was the last under its name.
+/// Removes a watch and returns whether it was the last under `name`.
 fn remove_from<K, Q>(map: &mut HashMap<K, Waiters>, name: &Q, id: u64) -> bool
 where
     K: std::hash::Hash + Eq + std::borrow::Borrow<Q>,

@@ -1,12 +1,11 @@
-//! Looks at the files of the log before they are opened, and makes them what the memory of the
-//! last life may have been.
+//! Checks the log files before they are opened, and makes durable whatever the previous run wrote.
 //!
-//! Three things that the log's library does not look for. A log that ends before its mark has
-//! lost what was acknowledged, and is not opened. A torn end is cut here, so that it can be
-//! logged with its range. And what the last life wrote after its last sync may be in the system's
-//! memory only, or, if a sync failed, only there for ever: reading does not tell, and openraft
-//! counts as durable what it reads. So the last file is written anew before it is read, unless
-//! the mark says that all of it was synced (invariant I7).
+//! This covers three cases that the log library does not. First, a log that ends before its sync
+//! mark (see `mark`) has lost acknowledged data and is not opened. Second, a torn tail is truncated
+//! here, so that its range can be logged. Third, data written after the last sync may exist only in
+//! the page cache, and after a failed sync it never reaches the disk. Reading cannot detect that,
+//! and openraft treats all it reads as durable. So the last file is rewritten first, unless the
+//! mark shows that all of it was synced.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,19 +16,19 @@ use super::files::{self, Contents, LogFile};
 use super::mark::{Mark, Point};
 use crate::types::RaftId;
 
-/// Where the last file is written anew.
+/// The temporary file used to rewrite the last file.
 const ANEW: &str = "tail.tmp";
 
 /// A file, its bytes, and what they hold.
 type Tail = (LogFile, Vec<u8>, Contents);
 
-/// A log as it lies on the disk.
+/// What was found on disk.
 struct Examined {
-    /// Up to where it was synced, if the mark tells.
+    /// The synced position, if the mark is readable.
     mark: Option<Point>,
     /// The last file that has a whole record.
     tail: Option<Tail>,
-    /// Files behind it that were begun and have none.
+    /// Later files that contain no complete record.
     begun: Vec<LogFile>,
     /// Where the last whole record ends.
     end: Point,
@@ -38,16 +37,16 @@ struct Examined {
 /// Checks a log that nobody has open, and changes nothing.
 ///
 /// # Errors
-/// As [`prepare`], but for the owner.
+/// As [`prepare`], except that the owner is not checked.
 pub(super) fn check(dir: &Path) -> Result<(), LogError> {
     examine(dir, None).map(drop)
 }
 
-/// Checks a log that nobody has open, cuts its torn end and makes all of it durable. Gives where
-/// it ends.
+/// Checks a log that is not open, truncates a torn tail and makes the rest durable. Returns the end
+/// position.
 ///
 /// # Errors
-/// See [`LogError`]; `Open` apart, nothing was changed.
+/// See [`LogError`]. After any error but `Open`, the files are unchanged.
 pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Point, LogError> {
     let open = |source| LogError::Open {
         path: dir.to_owned(),
@@ -88,7 +87,7 @@ fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
             tail = Some((file, bytes, contents));
             break;
         }
-        // A file that was begun and has no whole record: what is before it is the end.
+        // This file has no complete record, so the log ends in an earlier file.
         begun.push(file);
     }
     if let Some((file, _, contents)) = &tail {
@@ -127,7 +126,7 @@ fn shortened(dir: &Path, end: Point, mark: Point) -> LogError {
     }
 }
 
-/// Every file ends where the next begins, and is our own if we say who we are.
+/// Checks that each file ends where the next begins and, if `own` is given, belongs to that node.
 fn check_chain(
     dir: &Path,
     before: &[LogFile],
@@ -163,16 +162,16 @@ fn check_chain(
     Ok(())
 }
 
-/// Whose a file is, as its first record says.
+/// The owner named in a file's first record.
 fn first_owner(path: &Path) -> io::Result<Option<RaftId>> {
-    /// More than the first record of a file takes, in bytes.
+    /// An upper bound for the size of a file's first record, in bytes.
     const HEAD: u64 = 512;
     let mut head = Vec::new();
     io::Read::read_to_end(&mut io::Read::take(File::open(path)?, HEAD), &mut head)?;
     Ok(files::read(&head).owner)
 }
 
-/// A tail that is not torn but unreadable is damage.
+/// Fails if the file has an unreadable record that a torn write does not explain.
 fn check_damage(file: &LogFile, contents: &Contents) -> Result<(), LogError> {
     match &contents.damage {
         Some(bad) if !bad.is_torn => Err(bad.in_file(&file.path)),
@@ -180,7 +179,7 @@ fn check_damage(file: &LogFile, contents: &Contents) -> Result<(), LogError> {
     }
 }
 
-/// Finds the damage that made the log's library refuse.
+/// Locates the corruption after the log library has refused to open the log.
 pub(super) fn find_damage(dir: &Path) -> Option<LogError> {
     files::list(dir).ok()?.iter().find_map(|file| {
         let contents = files::read(&fs::read(&file.path).ok()?);
@@ -208,8 +207,8 @@ fn log_cut(file: &Path, start: u64, end: u64, index: Option<u64>) {
         "torn end of the raft log dropped; nothing in it was acknowledged");
 }
 
-/// Puts a file in the place of one with the same beginning: its bytes come from memory, and so
-/// are on the disk when this returns, whatever became of the old ones.
+/// Atomically replaces a file with `bytes`, which were read from its start. The new copy is on disk
+/// when this returns, even if the original never was.
 fn write_anew(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
     let anew = dir.join(ANEW);
     let mut new = File::create(&anew)?;

@@ -1,9 +1,9 @@
 //! The form of votes, log ids and entries in the log on disk.
 //!
-//! A record is framed and given a checksum by the log's library. What it cannot know is whether a
-//! record that ends behind the end of the file was cut off, or has a damaged length: it takes
-//! both for a torn tail and cuts. So a length is written twice, the second time inverted. A
-//! length that does not match is damage, which stops the opening instead of losing entries.
+//! The log library frames and checksums each record. But when a record extends past the end of the
+//! file, it cannot tell a torn write from a corrupt length, and truncates in both cases. So the
+//! length is written twice, the second time inverted. A mismatch is reported as corruption when the
+//! log is opened, instead of losing entries.
 
 use std::io::{self, Read, Write};
 
@@ -25,8 +25,8 @@ pub(super) struct StoredLogId(pub(super) LogId);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Owner(pub(super) RaftId);
 
-/// A vote on disk: term in eight bytes, candidate in sixteen, and one that is 1 once a quorum
-/// granted.
+/// A vote on disk: term in eight bytes, candidate in sixteen, and one byte that is 1 once a quorum
+/// has granted the vote.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd)]
 pub(super) struct StoredVote(pub(super) Vote);
 
@@ -123,7 +123,7 @@ impl Decode for StoredPayload {
                 "{len:#x}, {inverted:#x} is no length of an entry"
             )));
         }
-        // Grows with what is there: a length allocates nothing by itself.
+        // Grow the buffer as bytes are read, so that a bad length cannot cause a large allocation.
         let mut bytes = Vec::new();
         let read = r.take(u64::from(len)).read_to_end(&mut bytes)?;
         if u32::try_from(read) != Ok(len) {

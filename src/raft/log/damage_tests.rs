@@ -1,5 +1,5 @@
-//! Logs that something happened to: each opens with a prefix that holds all that was synced, or
-//! says which file is wrong and changes nothing.
+//! Damaged logs. Each must either open with everything that was synced, or name the bad file and
+//! change nothing.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -46,7 +46,8 @@ async fn close(log: LogStore, mut closed: Closed) {
     closed.wait().await;
 }
 
-/// A log of a vote and two synced entries; where each of them ends; then a committed mark.
+/// A log with a vote, two synced entries and a commit record, and the offsets at which the vote and
+/// the entries end.
 async fn synced() -> (Files, Vec<u64>) {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
@@ -219,7 +220,7 @@ async fn a_missing_swapped_or_foreign_file_is_said_and_nothing_is_touched() {
     swapped.insert(names[3].clone(), files[&names[1]].clone());
     let refused = refuse(&swapped, "swapped");
     assert!(matches!(refused, LogError::Hole { .. }), "{refused:?}");
-    // The same number of bytes, so that only what is in them tells.
+    // The files have the same size, so only their contents reveal the swap.
     let mut swapped = files.clone();
     swapped.insert(names[1].clone(), files[&names[2]].clone());
     swapped.insert(names[2].clone(), files[&names[1]].clone());
@@ -275,7 +276,7 @@ async fn no_bit_flipped_in_the_last_record_makes_it_look_torn() {
     }
 }
 
-/// Any bit of the file of the log.
+/// Flips one bit of the log file.
 fn flipped(files: &Files, at: prop::sample::Index) -> Files {
     let mut files = files.clone();
     let [name] = wals(&files).try_into().unwrap();

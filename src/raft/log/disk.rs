@@ -1,10 +1,9 @@
 //! The log on disk, over `raft-log`: one chain of files for votes and entries, each record with a
 //! checksum, all files but the last immutable.
 //!
-//! A record that was cut off at the very end is dropped when the log is opened, and what was
-//! dropped is logged with file and range (design, section 8). Nothing that was acknowledged can
-//! be in it: an acknowledgement follows the fsync, and then the mark, which says up to where. A
-//! log that ends before its mark is not opened. Damage anywhere else is an error, and nothing is
+//! A torn record at the very end is dropped on opening, and logged with file and range. It cannot
+//! have been acknowledged: acknowledgements follow the fsync and the update of the sync mark. A log
+//! that ends before its mark is not opened. Corruption anywhere else is an error, and nothing is
 //! changed.
 
 use std::fs::{self, File};
@@ -30,8 +29,8 @@ use super::{Ends, LogError, next_index};
 use crate::types::RaftId;
 
 /// Bytes after which a new file is begun; also bounds what is kept in memory for reading, since
-/// entries of the open file are cached. Chosen: the cache must fit the 25 MiB of design, section
-/// 9, and a file must hold the trailing log of a small cluster.
+/// entries of the open file are cached. The cache must fit a server's memory budget of 25 MiB, and
+/// a file must hold the trailing log of a small cluster.
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 /// Records after which a new file is begun, however small they are.
 const CHUNK_RECORDS: usize = 64 * 1024;
@@ -39,9 +38,9 @@ const CHUNK_RECORDS: usize = 64 * 1024;
 const CACHE_ITEMS: usize = 16 * 1024;
 /// Bytes of entries of closed files that are kept in memory.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
-/// Buffer of the reading at start.
+/// Size of the buffer for reading the log at startup.
 const READ_BUFFER_BYTES: usize = 256 * 1024;
-/// How long the writer waits for company before it syncs. An fsync takes at least ten times as
+/// How long the writer waits for more writes before it syncs. An fsync takes at least ten times as
 /// long, so waiting costs little; without it nothing is ever batched.
 const BATCH_WAIT: Duration = Duration::from_micros(50);
 
@@ -50,7 +49,7 @@ const BATCH_WAIT: Duration = Duration::from_micros(50);
 pub(super) struct DiskLog {
     log: RaftLog<LogTypes>,
     writes: Arc<Writes>,
-    /// Where what was handed to the writer ends, in bytes since the beginning of the log.
+    /// End of the data passed to the writer, in bytes from the start of the log.
     end: u64,
 }
 
@@ -90,7 +89,7 @@ impl DiskLog {
         match self.log.log_state().user_data {
             Some(Owner(owner)) if owner != own => Err(LogError::Foreign { path, owner, own }),
             Some(_) => Ok(()),
-            // Not synced for itself: it reaches the disk before anything that follows it.
+            // Needs no sync of its own: it reaches the disk before any later record.
             None => self
                 .record(|log| log.save_user_data(Some(Owner(own))))
                 .and_then(|()| self.hand_over(false, Waiter::Nobody))
@@ -98,12 +97,12 @@ impl DiskLog {
         }
     }
 
-    /// Follows the first write that failed.
+    /// Watches for the first failed write.
     pub(super) fn failure(&self) -> watch::Receiver<Option<String>> {
         self.writes.failure()
     }
 
-    /// Puts records behind the others, in memory.
+    /// Appends records in memory.
     fn record(
         &mut self,
         records: impl FnOnce(&mut RaftLog<LogTypes>) -> io::Result<Segment>,
@@ -163,7 +162,7 @@ impl DiskLog {
         Ok(found)
     }
 
-    /// Writes a vote; the receiver hears when it is on disk.
+    /// Writes a vote; the receiver is notified when it is on disk.
     pub(super) fn save_vote(
         &mut self,
         vote: &Vote,
@@ -174,8 +173,8 @@ impl DiskLog {
         Ok(wait)
     }
 
-    /// Notes what is committed, without fsync. A mark behind the last entry is not noted, since
-    /// the log's library takes none.
+    /// Records the commit index, without fsync. An index past the last entry is skipped, because
+    /// the log library rejects it.
     pub(super) fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let state = self.log.log_state();
         let Some(committed) = committed.map(StoredLogId) else {
@@ -200,8 +199,8 @@ impl DiskLog {
         self.hand_over(true, Waiter::Entries(callback))
     }
 
-    /// Cuts what is behind an entry; the receiver hears when that is on disk. One that is the last, or
-    /// not there yet, leaves all.
+    /// Removes the entries after `keep`, if there are any. The receiver is notified when that is on
+    /// disk.
     pub(super) fn truncate_after(
         &mut self,
         keep: Option<LogId>,
@@ -224,7 +223,7 @@ impl DiskLog {
         }
     }
 
-    /// Purges and syncs: files are removed only behind a sync.
+    /// Purges and syncs: files are removed only after a sync.
     pub(super) fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.record(|log| log.purge(StoredLogId(upto)))?;
         self.hand_over(true, Waiter::Nobody)
@@ -232,8 +231,8 @@ impl DiskLog {
 }
 
 impl Drop for DiskLog {
-    /// Syncs and marks what was written without a sync, so that the next life need not write it
-    /// anew. If that fails, the next life does.
+    /// Syncs pending writes and updates the mark, so that the next start need not rewrite the last
+    /// file. A failure only means that it will.
     fn drop(&mut self) {
         if self.hand_over(true, Waiter::Nobody).is_ok() {
             let _synced_or_not = self.log.wait_worker_idle();
@@ -257,7 +256,7 @@ fn settings(dir: &str) -> Config {
     }
 }
 
-/// Makes the directory, and its name durable in the directory above.
+/// Creates the directory and syncs its parent.
 fn make_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     match dir.parent() {
@@ -266,8 +265,8 @@ fn make_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// All entries that the log says it has are there: a file that is gone from its front, or one
-/// file in the place of another, shows nowhere else.
+/// Checks that the log has the entries it claims. No other check detects a missing first file or
+/// swapped files.
 fn check_holes(dir: &Path, log: &RaftLog<LogTypes>) -> Result<(), LogError> {
     let state = log.log_state();
     let first = next_index(state.purged().map(|id| id.0));

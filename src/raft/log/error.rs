@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use crate::types::RaftId;
 
-/// A log that cannot be opened. Nothing was changed, unless the operating system says so in the
-/// middle of a change.
+/// Why the log cannot be opened. Its files are unchanged, unless an I/O error interrupted a repair.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
@@ -17,7 +16,7 @@ pub enum LogError {
         path: PathBuf,
     },
     /// The log, or a file of it, was written by another raft node: somebody mixed up data
-    /// directories. With this log the node would vote and count for another (hazards R1, R4).
+    /// directories. Using it would make this node claim the other node's votes and entries.
     #[error(
         "the raft log in {path} belongs to raft node {owner}, not to {own}; give this agent the \
          data directory that is its own, whole, or an empty one"
@@ -27,7 +26,7 @@ pub enum LogError {
         path: PathBuf,
         /// Whose log it is.
         owner: RaftId,
-        /// Who opened it.
+        /// The raft node that tried to open it.
         own: RaftId,
     },
     /// The operating system refused, or another process holds the lock.
@@ -35,17 +34,17 @@ pub enum LogError {
     Open {
         /// The directory.
         path: PathBuf,
-        /// The system's word.
+        /// The I/O error.
         source: io::Error,
     },
-    /// What is behind a position in a file is neither what was written nor a torn end.
+    /// A file has a corrupt record that a torn write does not explain.
     #[error("the raft log file {file} is damaged at byte {at}: {reason}; {}", ANEW)]
     Damaged {
         /// The file.
         file: PathBuf,
         /// Where its last whole record ends, in bytes.
         at: u64,
-        /// What is wrong with the next.
+        /// What is wrong with the next record.
         reason: &'static str,
     },
     /// A part of the log is not there.
@@ -59,8 +58,9 @@ pub enum LogError {
         /// What is missing.
         hole: String,
     },
-    /// The log ends before what was on disk when this server said so: votes or entries that it
-    /// acknowledged are gone. It must not vote without them (invariants I7 and I8).
+    /// The log ends before its sync mark, so votes or entries that this server acknowledged are
+    /// gone. Without them it could vote twice in a term, or elect a leader that lacks committed
+    /// entries.
     #[error(
         "the raft log in {path} ends at byte {end}{}, but had been synced up to byte \
          {synced}{}: what this server acknowledged is missing; {}, or, if there is no other, \
@@ -81,7 +81,7 @@ pub enum LogError {
         last: Option<u64>,
         /// Up to where it was synced, in bytes since its beginning.
         synced: u64,
-        /// The last entry then.
+        /// The last entry at the synced position.
         synced_last: Option<u64>,
     },
     /// There are snapshots, but the log that belongs to them is gone, and the votes with it.
@@ -95,7 +95,7 @@ pub enum LogError {
     },
 }
 
-/// What helps whenever a server has lost a part of its memory and others have it.
+/// The remedy when a server has lost data that other servers still have.
 const ANEW: &str = "empty the whole data directory, and the server comes back as a new one and \
     gets its state from the others";
 

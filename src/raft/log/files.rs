@@ -1,7 +1,7 @@
 //! The files of the log: which there are, and what is in them.
 //!
-//! A file's name says how many bytes of the log come before it. Each file but the first begins
-//! with a record of what the log was then, its owner included.
+//! A file's name says how many bytes of the log come before it. Each file but the first begins with
+//! a record of the log's state at that point, its owner included.
 
 use std::fs;
 use std::io;
@@ -68,7 +68,7 @@ pub(super) struct Contents {
     pub(super) end: usize,
     /// The last entry as of that record.
     pub(super) last: Option<LogId>,
-    /// Who wrote it, as far as it says.
+    /// The owner, if the file names one.
     pub(super) owner: Option<RaftId>,
     /// Why the next record cannot be read; none at the end of the file.
     pub(super) damage: Option<Damage>,
@@ -79,13 +79,13 @@ pub(super) struct Contents {
 pub(super) struct Damage {
     /// Where the record begins, in bytes.
     pub(super) at: usize,
-    /// It is what an interrupted writing leaves: a part of a record, or zeros.
+    /// The bytes look like an interrupted write: a partial record, or zeros.
     pub(super) is_torn: bool,
     error: io::Error,
 }
 
 impl Damage {
-    /// As an error of its file.
+    /// Converts this to an error that names the file.
     pub(super) fn in_file(&self, path: &Path) -> LogError {
         LogError::Damaged {
             file: path.to_owned(),
@@ -95,8 +95,8 @@ impl Damage {
     }
 }
 
-/// What is wrong with a record. The library's own words name its functions and sums, which help
-/// nobody who has to do something.
+/// Describes a bad record for an operator. The library's own messages list function names and
+/// checksums, which do not help.
 fn in_words(error: &io::Error) -> &'static str {
     if error.to_string().contains("checksum") {
         "the checksum of what is there does not match"

@@ -1,7 +1,7 @@
-//! The log on storage that is no directory: all of it in memory, and each change in the store's
-//! journal, from which a start reads it again.
+//! The log for storage that is not a directory. It is held in memory, and each change is appended
+//! to the store's journal, which is replayed at startup.
 //!
-//! The journal is never made shorter; it is meant for simulated disks, which do not live long.
+//! The journal is never compacted; it is meant for simulated disks, which do not live long.
 
 use std::io;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl JournalLog {
         Ok(())
     }
 
-    /// Cuts what is behind an entry; the future ends when that is on disk.
+    /// Removes the entries after `keep`. The future completes when that is on disk.
     pub(super) fn truncate_after(
         &mut self,
         keep: Option<LogId>,

@@ -1,15 +1,13 @@
-//! The mark beside the log: up to where the log is known to be on disk.
+//! The sync mark: a file next to the log that records how much of the log is known to be on disk.
 //!
-//! The log itself cannot know that its end is missing: a file that was cut between two records
-//! looks as if nothing had ever been behind. So the mark says how many bytes, of all that were
-//! ever written to the log, were synced when a waiter was told so. It is written after the sync
-//! and before the waiter hears of it, without a sync of its own: it may lag behind by what a loss
-//! of power takes, and is never ahead. A log that ends before the mark has lost what was
-//! acknowledged.
+//! A log truncated between two records looks complete, so the log alone cannot reveal a lost tail.
+//! The mark holds the synced position, in bytes since the log was created. It is written after each
+//! sync and before the write is acknowledged, but is not synced itself: after a power loss it may
+//! lag, but it is never ahead. A log that ends before the mark has lost acknowledged data.
 //!
-//! Three numbers in eight bytes each, big endian, each followed by itself inverted: bytes, and
-//! term and index plus one of the last entry, zero if there is none. A mark that does not read so
-//! is none: it is a second look, not the log.
+//! The format is three big-endian `u64`, each followed by its complement: the position, the last
+//! entry's term, and its index plus one (zero if there is no entry). An invalid mark is ignored,
+//! because it is only an extra check.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -20,7 +18,7 @@ use super::super::type_config::LogId;
 
 const FILE: &str = "synced";
 const LEN: usize = 48;
-/// As the other files of the data directory.
+/// The same permissions as the other files in the data directory.
 const MODE: u32 = 0o600;
 
 /// A position in the log.
@@ -28,7 +26,7 @@ const MODE: u32 = 0o600;
 pub(super) struct Point {
     /// Bytes since the beginning of the log, purged ones included.
     pub(super) bytes: u64,
-    /// The last entry then.
+    /// The last entry at this position.
     pub(super) last: Option<LogId>,
 }
 
@@ -77,8 +75,8 @@ impl Mark {
         Ok(mark)
     }
 
-    /// Sets the mark, without a sync. A mark that has no name any more says that somebody removed
-    /// the log under the running server, whose writes would end with the process.
+    /// Sets the mark, without a sync. Fails if the file has been unlinked: the log was then deleted
+    /// under the running server, and further writes would be lost when the process exits.
     pub(super) fn set(&self, point: Point) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(

@@ -1,9 +1,9 @@
 //! The log store that openraft is given: votes and entries, on disk or, for `-dev`, in memory.
 //!
-//! What openraft asks for is answered under one lock that is never held across an await. Writes
-//! on disk are handed to the log's own thread, which batches them into one fsync; a vote waits
-//! for it, entries report through openraft's callback (invariant I7). What is committed is
-//! written without fsync: it only saves replaying after a restart.
+//! Calls from openraft share one lock that is never held across an await. Disk writes go to the
+//! log's own thread, which batches them into one fsync. Nothing is acknowledged before that fsync:
+//! a vote waits for it, and entries report it through openraft's callback. The commit index is
+//! written without fsync, because it only speeds up a restart.
 
 mod check;
 mod codec;
@@ -46,7 +46,7 @@ pub use error::LogError;
 /// so that a slow peer answers within its deadline and a fast one is not slowed by round trips.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
-/// Tells the first failure of the log.
+/// Receives the log's first failure.
 pub(super) type Failure = watch::Receiver<Option<String>>;
 
 /// The log. Clones share it.
@@ -58,7 +58,7 @@ pub(super) struct LogStore {
 #[derive(Debug)]
 struct Shared {
     log: Mutex<Kind>,
-    /// A vote was written in this life, and is on disk.
+    /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
     /// Dropped with the last user of the log; see [`Closed`].
     _open: mpsc::Sender<()>,
@@ -76,7 +76,7 @@ enum Kind {
 pub(super) struct Ends {
     /// The last entry that was purged.
     pub(super) purged: Option<LogId>,
-    /// The last entry that is there, or else was purged.
+    /// The last entry or, if the log is empty, the last purged entry.
     pub(super) last: Option<LogId>,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct Closed(mpsc::Receiver<()>);
 impl Closed {
     /// Waits until the log is closed.
     pub(super) async fn wait(&mut self) {
-        // Nothing is ever sent: the only thing to receive is the end.
+        // Nothing is ever sent; this returns when the channel closes.
         let _end: Option<()> = self.0.recv().await;
     }
 }
@@ -152,8 +152,8 @@ impl LogStore {
         }
     }
 
-    /// Waits for the first write that fails, after which nothing is written any more, and gives
-    /// file and cause. A log in memory never fails.
+    /// Waits for the first failed write and returns its file and cause. Nothing is written after
+    /// it. An in-memory log never fails.
     pub(super) async fn failed(failure: Option<Failure>) -> String {
         if let Some(mut failure) = failure
             && let Ok(first) = failure.wait_for(Option::is_some).await
@@ -171,7 +171,7 @@ impl LogStore {
         })
     }
 
-    /// Whether a vote was written in this life, and is on disk. It does not keep the log open.
+    /// Watches whether a vote has been persisted since opening. Does not keep the log open.
     pub(super) fn voted(&self) -> watch::Receiver<bool> {
         self.shared.voted.subscribe()
     }
@@ -277,8 +277,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
     }
 
-    /// Waits until it is on disk: a snapshot that is installed next may end behind the entries that
-    /// are cut, and a log that begins behind its own end is not opened again.
+    /// Waits for the truncation to reach the disk. A snapshot installed next may end after the
+    /// truncated entries, and a crash could then leave a log that starts after its own end and
+    /// cannot be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let synced = match &mut *self.lock()? {
             Kind::Disk(log) => wait_synced(log.truncate_after(last_log_id)?).boxed(),
@@ -303,8 +304,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-/// Drops the entries of a log on disk up to one, and waits until that is on disk. Everything else,
-/// the vote above all, stays. Blocks.
+/// Purges the entries up to `upto` from a log on disk and syncs. Keeps everything else, in
+/// particular the vote. Blocks.
 ///
 /// # Errors
 /// See [`LogError`].
@@ -322,7 +323,7 @@ async fn wait_synced(synced: oneshot::Receiver<io::Result<()>>) -> io::Result<()
         .map_err(|_dropped| io::Error::other("the raft log's writer ended"))?
 }
 
-/// The index behind an entry; 0 behind none.
+/// The index after an entry; 0 for `None`.
 fn next_index(log_id: Option<LogId>) -> u64 {
     log_id.map_or(0, |log_id| log_id.index().saturating_add(1))
 }

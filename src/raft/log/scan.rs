@@ -1,9 +1,9 @@
 //! Reads a log on disk without opening it for writing, for looking at the data of a stopped
 //! server: nothing is cut, written or removed.
 //!
-//! Two passes over the files: the first finds out which records stand, since what was appended may
-//! have been cut off or purged later; the second hands out the entries one by one. So memory does
-//! not grow with what the entries hold.
+//! It makes two passes. The first finds the live records, since an appended entry may have been
+//! truncated or purged later. The second yields the entries one by one, so memory use does not
+//! depend on their size.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ use super::files::{self, Damage, LogFile, Record};
 use super::{LogError, check, next_index};
 use crate::types::RaftId;
 
-/// Where a record stands: how many bytes of the log come before its file, and its number in it.
+/// A record's location: the offset of its file in the log, and its number within that file.
 type Place = (u64, u64);
 
 /// What a log on disk holds.
@@ -27,7 +27,7 @@ pub(in crate::raft) struct Scan {
     pub(in crate::raft) owner: Option<RaftId>,
     /// The last vote.
     pub(in crate::raft) vote: Option<Vote>,
-    /// The mark of what is committed; it is not synced, so more may be.
+    /// The recorded commit position. It is not synced, so later entries may be committed too.
     pub(in crate::raft) committed: Option<LogId>,
     /// The last entry that was purged.
     pub(in crate::raft) purged: Option<LogId>,
@@ -38,8 +38,7 @@ pub(in crate::raft) struct Scan {
 }
 
 impl Scan {
-    /// Reads where everything stands. The directory must be there, and nobody may have the log
-    /// open.
+    /// Indexes the log. The directory must be there, and nobody may have the log open.
     ///
     /// # Errors
     /// Whatever would keep the log from being opened by its owner.
@@ -49,7 +48,7 @@ impl Scan {
         let mut torn = None;
         walk(dir, |file, number, read| {
             match read {
-                // A torn record is the last one; behind it everything would be missing.
+                // A torn record must be the last. A record after it means that data is missing.
                 Ok(_) if torn.is_some() => return torn.take().map_or(Ok(()), Err),
                 Ok(record) => scan.take((file.begin, number), record),
                 Err(damage) if damage.is_torn => torn = Some(damage.in_file(&file.path)),
@@ -62,7 +61,7 @@ impl Scan {
         Ok(scan)
     }
 
-    /// A file that is gone from the front of the log shows nowhere else.
+    /// Checks that the entries are contiguous. No other check detects a missing first file.
     fn check_whole(&self, dir: &Path) -> Result<(), LogError> {
         let wanted = next_index(self.purged)..;
         match wanted
@@ -77,13 +76,13 @@ impl Scan {
         }
     }
 
-    /// The last entry that is there, or else was purged.
+    /// The last entry or, if the log is empty, the last purged entry.
     pub(in crate::raft) fn last(&self) -> Option<LogId> {
         let last = self.entries.values().next_back().map(|(id, _)| *id);
         last.or(self.purged)
     }
 
-    /// Hands out the entries behind an index, in their order.
+    /// Visits the entries after `behind`, in order.
     ///
     /// # Errors
     /// `Open`, `Damaged`.
@@ -141,8 +140,8 @@ impl Scan {
     }
 }
 
-/// Goes through all records of all files, each with its number. The log's library would make a
-/// lock file for this; a file system that takes no writes can be read all the same.
+/// Visits every record of every file with its number. Avoids the log library's reader, which
+/// creates a lock file and so fails on a read-only file system.
 fn walk(
     dir: &Path,
     mut visit: impl FnMut(&LogFile, u64, Result<Record, Damage>) -> Result<(), LogError>,

@@ -1,4 +1,4 @@
-//! openraft's own suite on both stores, and what it does not ask.
+//! Runs openraft's storage test suite on both stores, plus cases that it does not cover.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
-//! What the log's library is instantiated with, and how the fate of a write is told.
+//! The type parameters of the log library, and how the result of a write is reported.
 //!
 //! The library writes on a thread of its own, and that thread ends with the first write or sync
 //! that fails: no later sync can make good what an earlier one lost, so nothing is written after
-//! it. What failed first, and in which file, is kept and told to everybody who waits, then or
-//! later; the process must end.
+//! it. The first failure and its file are reported to all current and future waiters, and the
+//! process must exit.
 
 use std::io;
 use std::path::PathBuf;
@@ -57,17 +57,18 @@ impl Writes {
         }
     }
 
-    /// Follows the first failure.
+    /// Watches for the first failure.
     pub(super) fn failure(&self) -> watch::Receiver<Option<String>> {
         self.failure.subscribe()
     }
 
-    /// Gives a failure as the first one, whose consequence any later one is.
+    /// Records `error` if it is the first, and returns the first failure: later ones only follow
+    /// from it.
     pub(super) fn failed(&self, error: &io::Error) -> io::Error {
         self.failure.send_if_modified(|first| {
             let is_first = first.is_none();
             first.get_or_insert_with(|| {
-                // A file that cannot be listed any more is named by its directory.
+                // If the files cannot be listed, name the directory instead.
                 let file = files::newest(&self.dir).unwrap_or_else(|_| self.dir.clone());
                 let hint = remedy(error);
                 format!(
@@ -82,16 +83,16 @@ impl Writes {
     }
 }
 
-/// Whom to tell that a write is on disk. Dropped without a word, it tells a failure: the writer
-/// ended, and openraft must not wait for ever.
+/// The callback that reports a write as durable. If dropped without being called, it reports a
+/// failure: the writer thread has ended, and openraft must not wait forever.
 pub(super) struct Synced {
     waiter: Option<Waiter>,
-    /// What is on disk then; none if the write asked for no sync.
+    /// The position that is durable after this write; `None` if no sync was requested.
     point: Option<Point>,
     writes: Arc<Writes>,
 }
 
-/// Who waits.
+/// The receiver of a write's result.
 pub(super) enum Waiter {
     Change(oneshot::Sender<io::Result<()>>),
     Entries(IOFlushed<TypeConfig>),

@@ -1,7 +1,8 @@
 //! Puts the pieces of a snapshot together.
 //!
-//! One snapshot at a time: a first piece of another one replaces what is here, for its sender
-//! leads now. Memory grows with pieces that arrived, never with what is announced.
+//! Only one snapshot is assembled at a time. The first piece of another snapshot replaces it,
+//! because its sender is the leader now. Memory grows with the pieces received, never with the
+//! announced size.
 
 use std::time::Duration;
 
@@ -9,12 +10,12 @@ use tokio::time::Instant;
 
 use super::message::{Piece, Transfer};
 
-/// The largest snapshot that is taken, in bytes. The state is held in memory, so whoever gets
-/// near this has other needs.
+/// The largest snapshot accepted, in bytes. The state is held in memory and is not meant to come
+/// near this size.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// A snapshot of which no piece came for so long is given up. Chosen: the sender's deadline for
-/// one piece, twice.
+/// A snapshot is abandoned if no piece arrives for this long: twice the sender's deadline for a
+/// piece.
 pub(super) const IDLE_MAX: Duration = Duration::from_mins(1);
 
 /// What has arrived of a snapshot.
@@ -30,21 +31,20 @@ struct Incoming {
     last_piece: Instant,
 }
 
-/// What is here after a piece.
+/// The progress after a piece.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// So many bytes; the next piece begins behind them.
+    /// The number of bytes received, which is the offset of the next piece.
     Partly(u64),
     /// The whole snapshot.
     Wholly(Transfer, Vec<u8>),
 }
 
 impl Assembly {
-    /// Adds a piece. One that does not follow what is here is not taken; the answer says where
-    /// to go on.
+    /// Adds a piece. A piece at the wrong offset is ignored, and the result says where to continue.
     ///
     /// # Errors
-    /// A text that says which bound the snapshot breaks.
+    /// A message that names the limit that the snapshot exceeds.
     pub(super) fn add(&mut self, piece: Piece, now: Instant) -> Result<Progress, String> {
         let Piece {
             transfer,

@@ -1,10 +1,9 @@
 //! Where peers have moved since the raft configuration was written.
 //!
-//! Links to peers outlive a change of address in the configuration, and while too many peers have
-//! moved the configuration cannot be changed at all (design, section 6: all addresses of all
-//! servers may change at once). So whoever learns a new address tells it here, and every link
-//! asks before it sends. A wrong address does no harm: the receiver refuses what is not meant for
-//! its raft id.
+//! openraft's connections outlive an address change in the configuration. And if a majority has
+//! moved (all servers may get new addresses at once), the configuration cannot be changed at all.
+//! So new addresses are recorded here and looked up before each send. A wrong address does no harm:
+//! the receiver refuses messages meant for another raft id.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -12,8 +11,8 @@ use std::sync::{PoisonError, RwLock};
 
 use crate::types::RaftId;
 
-/// Addresses that are remembered as left, per peer. A peer that moves more often in the life of
-/// one process is reached through the configuration again.
+/// How many former addresses are remembered per peer. Beyond that they are forgotten, and a
+/// connection configured with a forgotten address uses it unchanged.
 const LEFT_MAX: usize = 64;
 
 /// New addresses by raft id.
@@ -44,8 +43,8 @@ impl AddressBook {
         entry.now = now;
     }
 
-    /// Where to send what is configured to go to an address: elsewhere, if the peer left it.
-    /// An address that is not known as left is newer than anything here.
+    /// The peer's current address, if it is known to have left `configured`. Otherwise `None`: the
+    /// configured address is then newer than anything recorded here.
     pub(super) fn elsewhere(&self, id: RaftId, configured: SocketAddr) -> Option<SocketAddr> {
         let moves = self.moves.read().unwrap_or_else(PoisonError::into_inner);
         let entry = moves.get(&id)?;

@@ -46,7 +46,7 @@ pub(in crate::raft) struct Connector {
     pub(in crate::raft) transport: Arc<dyn Transport>,
     pub(in crate::raft) book: Arc<AddressBook>,
     pub(in crate::raft) quorum: Arc<Quorum>,
-    /// Where long work is done.
+    /// Runs blocking work.
     pub(in crate::raft) storage: Storage,
 }
 
@@ -98,17 +98,17 @@ pub(in crate::raft) struct Client {
     transport: Arc<dyn Transport>,
     book: Arc<AddressBook>,
     quorum: Arc<Quorum>,
-    /// openraft makes a new client when a leader begins.
+    /// When this client was created. openraft creates new clients whenever a node becomes leader.
     began: Instant,
     is_for_heartbeats: bool,
     storage: Storage,
 }
 
 impl Client {
-    /// Asks a leader that is silent, and says whether its process is gone: its port takes no call,
-    /// or whoever answers there leads no more. One that gives no answer in time may be slow.
+    /// Probes a silent leader and returns whether it is gone: the call fails, or the node answers
+    /// that it no longer leads. A timeout does not count, because the leader may just be slow.
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
-        // Nobody gives a vote to a log without entries, so the question changes nothing.
+        // No node votes for a candidate with an empty log, so this probe has no side effects.
         let question = VoteRequest::new(Vote::new(0, self.own), None);
         let asked = self.ask(RPCTypes::Vote, Request::PreVote(question), deadline);
         match asked.await {
@@ -139,7 +139,8 @@ impl Client {
                 target,
                 timeout: deadline,
             })),
-            // Whoever refuses now will refuse for a while: openraft backs off.
+            // A refusal is likely to last, so report the peer as unreachable: openraft then backs
+            // off.
             Err(error) => Err(RPCError::Unreachable(Unreachable::from_string(error))),
         }
     }

@@ -21,11 +21,11 @@ use crate::types::RaftId;
 pub(in crate::raft) struct Inbox {
     own: RaftId,
     raft: openraft::Raft<TypeConfig, Machine>,
-    /// Where long work is done.
+    /// Runs blocking work.
     storage: Storage,
     assembly: Mutex<Assembly>,
     last_contact: Mutex<Option<Instant>>,
-    /// The leader that was heard last said that no quorum answers it.
+    /// Whether the most recent leader reported that it cannot reach a quorum.
     is_leader_alone: AtomicBool,
     /// See [`Self::votes_from`].
     votes_from: Instant,
@@ -57,7 +57,7 @@ impl Inbox {
         }
     }
 
-    /// When a leader was last heard, if ever in this life.
+    /// When this node last heard from a leader, if it has since starting.
     pub(in crate::raft) fn last_contact(&self) -> Option<Instant> {
         *self
             .last_contact
@@ -65,13 +65,13 @@ impl Inbox {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From when on this node votes. In its last life it may have answered a leader that still reads
-    /// under its lease.
+    /// The earliest time at which this node may vote. Before a restart it may have acknowledged a
+    /// leader whose read lease is still valid.
     pub(in crate::raft) const fn votes_from(&self) -> Instant {
         self.votes_from
     }
 
-    /// Whether the leader that was heard last is none for now, since no quorum answers it.
+    /// Whether the most recent leader reported that it cannot reach a quorum.
     pub(in crate::raft) fn is_leader_alone(&self) -> bool {
         self.is_leader_alone.load(Ordering::Relaxed)
     }
@@ -120,8 +120,9 @@ impl Inbox {
         pack(&reply).map_err(malformed)
     }
 
-    /// Waits until this node may vote. Who has no entries gets no vote, and who stands because the
-    /// leader asked it to takes nothing from its lease: neither waits.
+    /// Waits until this node may vote. Two kinds of request cannot violate a lease and skip the
+    /// wait: a candidate with an empty log gets no vote anyway, and in a leadership transfer the
+    /// leader has already given up its lease.
     async fn await_vote(&self, rpc: &VoteRequest<TypeConfig>) {
         if rpc.last_log_id.is_some() && !rpc.leadership_transfer {
             sleep_until(self.votes_from).await;
@@ -172,7 +173,7 @@ impl Inbox {
     }
 
     fn assembly(&self) -> MutexGuard<'_, Assembly> {
-        // After a panic of another holder it is empty or whole, both of which are sound.
+        // A panic leaves the assembly empty or intact, so a poisoned lock is safe to use.
         self.assembly.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

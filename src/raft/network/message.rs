@@ -1,4 +1,4 @@
-//! The messages between raft nodes, as they stand on the wire. New variants go to the end.
+//! The wire format of messages between raft nodes. Add new variants at the end.
 
 use bytes::Bytes;
 use openraft::raft::{
@@ -32,7 +32,8 @@ pub(super) enum Request {
     Transfer(TransferLeaderRequest<TypeConfig>),
     /// A piece of a snapshot.
     Piece(Piece),
-    /// As `Append`, of a leader that no quorum answers: it is none, though it may be one again.
+    /// Like `Append`, from a leader that cannot reach a quorum. The receiver does not report it as
+    /// the leader until it can again.
     Alone(AppendEntriesRequest<TypeConfig>),
 }
 
@@ -47,10 +48,10 @@ pub(super) struct Piece {
     pub(super) bytes: Bytes,
 }
 
-/// Tells one sending of a snapshot from another.
+/// Identifies one transfer of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Transfer {
-    /// The sender's vote: it leads by it.
+    /// The vote that made the sender leader.
     pub(super) vote: Vote,
     /// Last entry that the snapshot covers.
     pub(super) last_log_id: Option<LogId>,
@@ -67,7 +68,7 @@ pub(super) enum Reply {
     Vote(VoteResponse<TypeConfig>),
     /// To `Transfer`.
     Transfer(TransferLeaderResponse<TypeConfig>),
-    /// To `Piece`: so many bytes are here; go on from there.
+    /// To `Piece`: the number of bytes received so far. Continue from that offset.
     Have(u64),
     /// To the last `Piece`.
     Installed(SnapshotResponse<TypeConfig>),
@@ -83,8 +84,8 @@ pub(super) fn pack(message: &impl Serialize) -> Result<Bytes, String> {
     Ok(bytes.into())
 }
 
-/// Reads a message. Nothing is allocated for a length before its bytes are there: postcard
-/// reads from what it was given.
+/// Decodes a message. postcard reads from the given slice, so a false length cannot cause a large
+/// allocation.
 ///
 /// # Errors
 /// A text that says what is wrong with it.

@@ -24,8 +24,8 @@ pub(super) use client::Connector;
 pub(super) use inbox::Inbox;
 pub(super) use quorum::Quorum;
 
-/// The largest command, in bytes of postcard: eight times what Consul takes as a value by
-/// default (512 KiB, agent reference, 6.7).
+/// The largest command, in bytes of postcard: eight times Consul's default limit for a value (512
+/// KiB).
 pub(super) const COMMAND_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The largest message, in bytes: a full batch of entries, or a single one of the largest size,
@@ -46,7 +46,7 @@ pub enum TransportError {
     #[error("peer did not answer in time")]
     TimedOut,
     /// The peer answered that it will not take the message: it belongs to another cluster, is
-    /// another raft node, or refuses the founding.
+    /// another raft node, or refuses to take part in this bootstrap.
     #[error("peer refused the message: {reason}")]
     Refused {
         /// In the peer's words.
@@ -59,10 +59,9 @@ pub trait Transport: Send + Sync + 'static {
     /// Sends a message and gives the answer: what [`Raft::handle`](super::Raft::handle) returned
     /// there.
     ///
-    /// `to` is the peer as configured, at the newest address that raft was told of. `target` is
-    /// the raft node that the message is meant for; it also stands in the message.
-    /// Messages to one peer need not keep their order, and heartbeats must not wait behind large
-    /// messages.
+    /// `to` is the peer as configured, at the newest address that raft was told of. `target` is the
+    /// raft node that the message is meant for; the payload names it too. Messages to one peer need
+    /// not keep their order, and heartbeats must not wait behind large messages.
     ///
     /// # Errors
     /// See [`TransportError`]. An error that [`Raft::handle`](super::Raft::handle) returned there

@@ -1,8 +1,8 @@
 //! Whether a quorum answers this node while it leads.
 //!
-//! openraft leaves a leader in office until a higher term reaches it. One that the others hear, and
-//! that does not hear them, would keep its followers for ever. So after two leases without a quorum it
-//! sends no heartbeats for a while, in which the others can elect, then speaks again, in turns.
+//! openraft keeps a leader until it sees a higher term. A leader that can send but not receive
+//! would therefore keep its followers forever. So after two leases without a quorum, it alternates
+//! between pausing its heartbeats, which lets the others elect, and sending them again.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -15,7 +15,8 @@ use super::super::config::Timers;
 use super::super::lease;
 use super::super::status::Metrics;
 
-/// Looks at what openraft says of itself, once that is there: the sending side is made before.
+/// Tracks quorum contact through openraft's metrics. They are set later, because the network is
+/// created before openraft.
 pub(in crate::raft) struct Quorum {
     timers: Timers,
     metrics: OnceLock<Metrics>,
@@ -35,22 +36,22 @@ impl Quorum {
         }
     }
 
-    /// Takes the place to look at; only the first counts.
+    /// Sets the metrics to read. Only the first call has an effect.
     pub(in crate::raft) fn follow(&self, metrics: Metrics) {
         let _first = self.metrics.set(metrics);
     }
 
-    /// Whether no quorum answers a leader that began to send at this time.
+    /// Whether this node, leader since `began`, has lost its quorum.
     pub(super) fn is_lost(&self, began: Instant) -> bool {
         self.unanswered(began) > self.timers.silence()
     }
 
-    /// Whether a leader that began to send at this time may send heartbeats now.
+    /// Whether this node, leader since `began`, may send heartbeats now.
     pub(super) fn lets_speak(&self, began: Instant) -> bool {
         speaks_after(self.unanswered(began), self.timers)
     }
 
-    /// Since when no quorum answers. A new leader has asked nobody yet.
+    /// Time since a quorum last answered, but at most the time since this node became leader.
     fn unanswered(&self, began: Instant) -> Duration {
         let metrics = self.metrics.get().map(WatchReceiver::borrow_watched);
         let answered = metrics.and_then(|metrics| lease::unanswered(&metrics));

@@ -9,10 +9,10 @@
 //!           with services
 //! ```
 //!
-//! The lowest version that has room for the state is written, so that older programs read it.
+//! The lowest version that can represent the state is written, so that older programs read it.
 //!
-//! The same bytes go to a peer that is too far behind for the log. A file is written whole:
-//! temporary file, fsync, rename, fsync of the directory (design, section 8).
+//! The same bytes go to a peer that is too far behind for the log. A file is written atomically:
+//! temporary file, fsync, rename, fsync of the directory.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -27,11 +27,11 @@ use crate::state::{Autopilot, Removals, State, Tables};
 const MAGIC: &[u8; 6] = b"QRSNAP";
 /// Without removals and without autopilot's settings.
 const VERSION: u16 = 1;
-/// With removals behind the state.
+/// With removals after the state.
 const VERSION_REMOVALS: u16 = 2;
-/// With removals and autopilot's settings behind the state.
+/// With removals and autopilot's settings after the state.
 const VERSION_AUTOPILOT: u16 = 3;
-/// With all of that and the tables of services, checks, sessions and locks behind the state.
+/// With all of that and the tables of services, checks, sessions and locks after the state.
 const VERSION_TABLES: u16 = 4;
 const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";
@@ -94,7 +94,7 @@ pub(in crate::raft) fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, State), Sna
     read_body(version, rest).map_err(|error| damaged(&error.to_string()))
 }
 
-/// The body of [`VERSION_AUTOPILOT`], with which that of later versions begins.
+/// The body of [`VERSION_AUTOPILOT`], which is also a prefix of the body in later versions.
 type WithAutopilot = (SnapshotMeta, State, Removals, Autopilot);
 
 fn read_body(version: u16, body: &[u8]) -> Result<(SnapshotMeta, State), postcard::Error> {
@@ -138,7 +138,7 @@ pub(super) fn name(last: Option<LogId>) -> String {
     format!("{index:020}-{term:020}.{EXTENSION}")
 }
 
-/// Makes the directory and removes what an interrupted writing left.
+/// Creates the directory and removes temporary files left by an interrupted write.
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), SnapshotError> {
     fs::create_dir_all(dir).map_err(io_error("create", dir))?;
     if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
@@ -172,7 +172,7 @@ fn with_extension(dir: &Path, wanted: &str) -> Result<Vec<PathBuf>, SnapshotErro
     Ok(paths)
 }
 
-/// Writes a file whole.
+/// Writes a file atomically.
 pub(super) fn write(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), SnapshotError> {
     let path = dir.join(name);
     let temporary = path.with_extension(TEMPORARY);

@@ -1,8 +1,8 @@
 //! Keeps the last snapshots: two files on disk, the newest in memory.
 //!
-//! The newest file is read once, when raft starts. If it is damaged the one before it serves, but
-//! only if the log still holds every entry behind that one; else raft does not start, and the
-//! error names the file. A damaged file is kept under another name for whoever wants to know.
+//! The newest file is read once, at startup. If it is corrupt, the previous snapshot is used,
+//! provided that the log still holds every later entry. Otherwise raft does not start, and the
+//! error names the file. A corrupt file is renamed and kept for inspection.
 //!
 //! The snapshot in memory shares its nodes with the live state and so costs only what changed
 //! since.
@@ -28,7 +28,7 @@ pub(super) use file::{decode, encode};
 
 /// The file of a store that holds its snapshot.
 const IN_STORE: &str = "raft/snapshot";
-/// Snapshot files that are kept. The older one is for the day when the newer one is damaged.
+/// How many snapshot files are kept. The older is a fallback if the newer is corrupt.
 const KEPT: usize = 2;
 
 /// A snapshot that cannot be read or written.
@@ -58,8 +58,8 @@ pub enum SnapshotError {
         /// Why.
         reason: String,
     },
-    /// No readable snapshot reaches far enough for the log to take over. The state is not
-    /// complete without it; this server has to be wiped and to join again.
+    /// There is a gap between the newest readable snapshot and the start of the log. Unless the
+    /// snapshot is restored, this server has to be wiped and to join again.
     #[error(
         "the raft log in {} begins behind index {purged} and no snapshot in {dir} reaches it{}; \
          bring a snapshot back, or empty the whole data directory, and the server comes back as \
@@ -128,7 +128,7 @@ impl SnapshotStore {
     /// the log does not hold any more. Blocks.
     ///
     /// # Errors
-    /// `Io`, or `Gap` if what can be read does not reach the log.
+    /// `Io`, or `Gap` if entries are missing between the snapshot and the log.
     pub(super) fn open(dir: Option<PathBuf>, purged: Option<LogId>) -> Result<Self, SnapshotError> {
         let found = match &dir {
             Some(dir) => {
@@ -140,10 +140,10 @@ impl SnapshotStore {
         Ok(Self::new(dir.into(), found))
     }
 
-    /// Reads the one snapshot of a store; else as [`SnapshotStore::open`].
+    /// Like [`SnapshotStore::open`], for a store, which holds a single snapshot.
     ///
     /// # Errors
-    /// `Io`, `Damaged`, or `Gap` if it does not reach the log.
+    /// `Io`, `Damaged`, or `Gap` if entries are missing between the snapshot and the log.
     pub(super) fn open_on(
         store: Arc<dyn Store>,
         purged: Option<LogId>,
@@ -187,7 +187,7 @@ impl SnapshotStore {
     /// # Errors
     /// `Io` or `Encode`; the snapshots from before are untouched.
     pub(super) fn save(&self, meta: SnapshotMeta, state: State) -> Result<(), SnapshotError> {
-        // The lock guards no data, so a panic of another holder spoils nothing.
+        // The lock guards no data, so poisoning can be ignored.
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let have = self
             .current()
@@ -216,7 +216,7 @@ impl SnapshotStore {
     }
 }
 
-/// Writes a snapshot into a directory in place of one with the same end. Blocks.
+/// Writes a snapshot into a directory, replacing any that ends at the same entry. Blocks.
 ///
 /// # Errors
 /// `Io` or `Encode`; the snapshots from before are untouched.
@@ -235,18 +235,18 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> S
     }
 }
 
-/// Reads snapshots from the newest on until one is good, and checks that it reaches the log.
+/// Finds the newest readable snapshot, and checks that the log continues from it.
 fn newest_readable(dir: &Path, purged: Option<LogId>) -> Result<Option<Snapshot>, SnapshotError> {
     let (found, damaged) = look(dir, purged)?;
     set_aside(&damaged)?;
     Ok(found)
 }
 
-/// As [`SnapshotStore::open`] would find them, and changes nothing; also gives the files that are
-/// damaged.
+/// Returns the snapshot that [`SnapshotStore::open`] would use, and the corrupt files. Changes
+/// nothing.
 ///
 /// # Errors
-/// `Io`, or `Gap` if what can be read does not reach the log.
+/// `Io`, or `Gap` if entries are missing between the snapshot and the log.
 pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<Seen, SnapshotError> {
     let mut damaged = Vec::new();
     let mut found = None;

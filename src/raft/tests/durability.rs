@@ -179,7 +179,7 @@ async fn a_damaged_snapshot_that_the_log_does_not_cover_stops_the_start_and_is_n
     let nodes = cluster.found(&[id(1)]).await;
     put(&nodes[0], "a").await;
     nodes[0].snapshot_now().await.unwrap();
-    // Another entry, so that the purge is done when it is.
+    // Write another entry: once it is durable, so is the purge.
     put(&nodes[0], "b").await;
     let [node] = nodes.try_into().unwrap();
     cluster.stop(node).await;

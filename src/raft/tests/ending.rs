@@ -1,8 +1,8 @@
-//! Who stops hands over, and says what became of the writes that it took up.
+//! A stopping leader transfers leadership and reports the outcome of the writes it accepted.
 
 use super::*;
 
-/// Begins a write on a leader that does not hear of its end yet.
+/// Starts a write whose outcome the leader does not learn yet.
 async fn taken_up(
     leading: &Raft,
     key: &str,

@@ -1,4 +1,4 @@
-//! Bad days: lost nodes, lost messages, wrong addresses, broken cores.
+//! Faults: lost nodes, lost messages, wrong addresses, broken cores.
 
 use super::*;
 use crate::raft::HandleError;

@@ -1,4 +1,4 @@
-//! From nothing to a cluster.
+//! Bootstrapping a cluster.
 
 use super::*;
 use crate::raft::RaftError;

@@ -23,10 +23,10 @@ use super::{Peer, Raft, RaftConfig, Status, Transport, TransportError, WriteErro
 use crate::state::{Answer, Applied, Command, KvEntry, Query};
 use crate::types::{NodeId, RaftId};
 
-/// Far above what anything here takes; a wait that gets here has failed.
+/// Far longer than any wait here; reaching it fails the test.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// The way to a node that is far, in virtual time.
+/// The one-way latency to a distant node, in virtual time.
 const WAY: Duration = Duration::from_millis(50);
 
 /// The network: who listens where, and which directions are cut.
@@ -34,7 +34,7 @@ const WAY: Duration = Duration::from_millis(50);
 pub(super) struct Net {
     nodes: Mutex<HashMap<SocketAddr, Raft>>,
     cuts: Mutex<HashSet<(SocketAddr, SocketAddr)>>,
-    /// Whom everything reaches late.
+    /// The node whose incoming messages are delayed.
     far: Mutex<Option<SocketAddr>>,
     /// How long every message takes.
     way: Mutex<Duration>,
@@ -66,7 +66,7 @@ impl Net {
         *self.far.lock().unwrap() = Some(addr(node));
     }
 
-    /// From now on a message and its answer take so long.
+    /// Sets the round-trip time of all later messages.
     fn set_round_trip(&self, time: Duration) {
         *self.way.lock().unwrap() = time / 2;
     }
@@ -276,7 +276,7 @@ async fn put(raft: &Raft, key: &str) {
     assert_eq!(written, Ok(Applied::Done));
 }
 
-/// Writes through whoever leads, as a client would: asks again until one takes it.
+/// Writes as a client would: retries the nodes until a leader accepts.
 async fn put_through_any(nodes: &[Raft], key: &str) {
     let attempts = async {
         loop {

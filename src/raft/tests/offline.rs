@@ -79,7 +79,7 @@ async fn the_last_of_three_leads_alone_with_every_write() {
     assert_eq!(after.voters(), [id(2)].into());
     assert_eq!((after.term, after.last), (before.term, before.last));
     assert_eq!(after.snapshot, before.last);
-    // A new disk that was fed from the old log would believe in the old voters for a while.
+    // A new server that replayed the old log would use the old voter set for a while.
     let log = Scan::of(&dir.join("raft/log")).unwrap();
     assert_eq!(log.purged, log.last());
 
@@ -90,7 +90,7 @@ async fn the_last_of_three_leads_alone_with_every_write() {
     }
     put(&last, "alone").await;
 
-    // A new disk joins as a learner and becomes a voter.
+    // A new server joins as a learner and becomes a voter.
     let fresh = cluster.start(id(4)).await;
     last.add_learner(id(4), peer(id(4))).await.unwrap();
     shows(&fresh, "alone").await;
@@ -153,7 +153,7 @@ async fn a_torn_tail_is_told_and_left_alone() {
     let torn = offline::look(&dir, id(1)).unwrap();
     assert!(torn.is_torn && !whole.is_torn, "{torn:?}");
     assert_eq!(std::fs::read(path).unwrap(), zeros);
-    // An end that was synced may have been acknowledged: it is not left out without a word.
+    // A synced tail may have been acknowledged, so it must not be dropped silently.
     let cut = &bytes[..bytes.len() - 1];
     std::fs::write(path, cut).unwrap();
     let shortened = offline::look(&dir, id(1)).unwrap_err().to_string();
@@ -164,7 +164,7 @@ async fn a_torn_tail_is_told_and_left_alone() {
     let damaged = offline::look(&dir, id(1)).unwrap_err();
     assert!(matches!(damaged, OfflineError::Log(_)), "{damaged}");
 
-    // What was cut off does not keep a recovery from going on with the rest.
+    // A torn tail does not prevent recovery from the rest of the log.
     std::fs::write(path, &zeros).unwrap();
     offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap();
     offline::drop_covered(&dir, id(1)).unwrap();

@@ -22,7 +22,7 @@ async fn a_learner_catches_up_is_promoted_and_counts() {
     assert_eq!(settled.voters().count(), 2);
     assert!(settled.is_membership_settled);
 
-    // It counts: without it nothing is committed.
+    // The new voter counts towards the quorum: nothing commits without it.
     cluster.net.isolate(id(2), &[id(1)]);
     let write = nodes[0].write(set("lonely", "x"));
     assert!(
@@ -174,7 +174,7 @@ async fn a_peer_that_moved_is_found_at_its_new_address() {
     assert_eq!(unknown, Err(MembershipError::Unknown { id: id(9) }));
 }
 
-/// Moves a node to the address of a number that nobody has.
+/// Moves a node to an unused address.
 fn relocate(cluster: &Cluster, node: &Raft, number: u8) -> SocketAddr {
     let mut listening = cluster.net.nodes.lock().unwrap();
     listening.remove(&addr(node.status().id));

@@ -58,7 +58,7 @@ async fn a_lease_read_sends_nothing_while_the_lease_runs() {
     let nodes = cluster.found(&ids).await;
     let leading = leader(&nodes).await;
     leading.read_barrier(Freshness::Quorum).await.unwrap();
-    // Cut off, it can only answer from what it knows; no time passes.
+    // The isolated leader can only answer locally. No time passes, so its lease stays valid.
     cluster.net.isolate(leading.status().id, &ids);
     leading.read_barrier(Freshness::Lease).await.unwrap();
 }

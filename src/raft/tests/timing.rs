@@ -1,4 +1,4 @@
-//! The arithmetic of the times, run: see the head of `config`.
+//! Checks the timings described in the module documentation of `config`.
 
 use super::*;
 use crate::raft::Freshness;
