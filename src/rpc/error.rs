@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{Conflict, HelloError, Refusal};
 
-/// What became of a request that failed: all that a caller needs to know before it tries again.
+/// Whether a failed request may have run, which tells the caller if a retry is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
     /// It was certainly not run. Sending it again, here or elsewhere, is safe.
@@ -18,7 +18,7 @@ pub enum Outcome {
     Answered,
 }
 
-/// A failure of this room.
+/// An error of a request or of the server port.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RpcError {
@@ -36,21 +36,21 @@ pub enum RpcError {
     Bind {
         /// The address asked for.
         addr: SocketAddr,
-        /// The system's word.
+        /// The I/O error.
         source: Arc<io::Error>,
     },
-    /// No connection came about.
+    /// The connection could not be established.
     #[error("connect to {addr}")]
     Unreachable {
-        /// Who was dialled.
+        /// The address dialled.
         addr: SocketAddr,
-        /// The system's word; `TimedOut` if there was no answer.
+        /// The I/O error; `TimedOut` if there was no answer.
         source: Arc<io::Error>,
     },
-    /// What answers at the address is no agent that we can talk to.
+    /// The handshake failed: the other end is not a compatible agent.
     #[error("greet the agent at {addr}")]
     Hello {
-        /// Who was dialled.
+        /// The address dialled.
         addr: SocketAddr,
         /// What is wrong with it.
         source: HelloError,
@@ -60,7 +60,7 @@ pub enum RpcError {
     ClusterConflict {
         /// Both sides, with names and ids.
         conflict: Arc<Conflict>,
-        /// `NotSent`, unless the answer came from another cluster than the request went to.
+        /// `NotSent`, unless the conflict was detected only in the answer.
         outcome: Outcome,
     },
     /// The connection broke before the answer was there.
@@ -68,7 +68,7 @@ pub enum RpcError {
     Broken {
         /// The other agent.
         addr: SocketAddr,
-        /// `NotSent` if the request had not been taken up.
+        /// `NotSent` if the request was still queued or the listener declined it while stopping.
         outcome: Outcome,
         /// How it broke.
         source: Arc<io::Error>,
@@ -80,10 +80,10 @@ pub enum RpcError {
         addr: SocketAddr,
         /// The time that was given.
         deadline: Duration,
-        /// `NotSent` if the connection had not taken up the request.
+        /// `NotSent` if the request was still queued.
         outcome: Outcome,
     },
-    /// The other agent runs as many requests as it takes.
+    /// The other agent has reached its limit of concurrent requests.
     #[error("the agent at {addr} runs as many requests as it takes")]
     Busy {
         /// The other agent.
@@ -92,11 +92,11 @@ pub enum RpcError {
     /// The request is larger than a frame may be.
     #[error("a request of {bytes} bytes to {addr} is larger than {max_bytes}")]
     Large {
-        /// Whom it was for.
+        /// The intended receiver.
         addr: SocketAddr,
         /// Size of the payload.
         bytes: usize,
-        /// The largest that is sent.
+        /// The size limit.
         max_bytes: usize,
     },
     /// The other agent's service refused.
@@ -104,7 +104,7 @@ pub enum RpcError {
     Refused {
         /// The other agent.
         addr: SocketAddr,
-        /// Its words.
+        /// The reason it gave.
         source: Refusal,
     },
 }

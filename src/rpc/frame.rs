@@ -1,4 +1,4 @@
-//! One frame, to bytes and back.
+//! Encodes and decodes frames.
 //!
 //! A frame is read into a buffer that grows with what arrives, never with what a peer claims: the
 //! claimed length is only compared with the bound and with what is there.
@@ -14,11 +14,11 @@ use crate::types::ClusterId;
 const LENGTH_BYTES: usize = 4;
 /// Bytes of a frame before its payload: length, kind, request id, cluster.
 pub(super) const HEAD_BYTES: usize = LENGTH_BYTES + 1 + 8 + 16;
-/// What a connection's read buffer begins with, in bytes. Chosen: many small frames, such as
-/// heartbeats and writes of a few hundred bytes, in one read.
+/// Initial size of a connection's read buffer, in bytes. One read can fetch many small frames, such
+/// as heartbeats and writes of a few hundred bytes.
 pub(super) const READ_BYTES: usize = 16 << 10;
-/// A buffer that held a payload above this is given away with it, so that a connection does not
-/// keep the size of the largest frame it ever read.
+/// After a payload larger than this the read buffer is replaced, so that a connection does not hold
+/// on to the memory of its largest frame.
 const KEEP_BYTES: usize = 1 << 20;
 
 /// What a frame is.
@@ -30,12 +30,13 @@ pub(super) enum Kind {
     Answer,
     /// The service refused; the payload is the reason as text.
     Refusal,
-    /// The door refused: the frame names the other side's cluster. The request was not run.
+    /// The agents are in different clusters; the frame names the listener's. The request was not
+    /// run.
     Conflict,
     /// Too many requests run. The request was not run.
     Busy,
-    /// The listener stops: no request with this id or a later one is run. Those before it are yet
-    /// answered.
+    /// The listener is stopping and will not run requests from this id on. Earlier requests are
+    /// still answered.
     Closing,
 }
 
@@ -90,7 +91,7 @@ pub(super) struct Frame {
     pub(super) kind: Kind,
     /// Which request it belongs to.
     pub(super) id: u64,
-    /// The sender's cluster; none while it is blank.
+    /// The sender's cluster, if it has joined one.
     pub(super) cluster: Option<ClusterId>,
     /// What it carries.
     pub(super) payload: Bytes,
@@ -112,7 +113,7 @@ impl Frame {
 /// Cuts frames out of a byte stream.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameDecoder {
-    /// The largest payload that is taken, in bytes.
+    /// The largest payload accepted, in bytes.
     pub(super) payload_bytes: usize,
 }
 
@@ -253,7 +254,8 @@ mod tests {
         };
         let mut from = written(&large);
         assert_eq!(decoder.decode(&mut from).unwrap(), Some(large));
-        // The payload is gone by now, so that a shared buffer would be taken back here.
+        // The payload has been dropped, so `reserve` would reclaim the large buffer if it were
+        // still shared.
         from.reserve(READ_BYTES);
         assert!(from.capacity() < KEEP_BYTES, "{}", from.capacity());
     }

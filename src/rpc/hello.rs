@@ -1,8 +1,8 @@
-//! The hello: the first bytes of a connection, one each way, the caller's first.
+//! The handshake: each side of a connection starts by sending a hello, the caller first.
 //!
 //! A listener says nothing before it has read a hello whose magic is right, so that a port scan
-//! learns neither names nor ids. The prelude (magic, version, length) is the same in every
-//! version of the protocol, so that two versions can name each other.
+//! learns neither names nor ids. The prelude (magic, version, length) is the same in every version
+//! of the protocol, so that a mismatch can be reported with both versions.
 
 use std::io;
 
@@ -12,20 +12,20 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::{Identity, Party};
 use crate::tls::{self, Fault};
 
-/// What every connection begins with. Not a byte from 0 to 9, with which Consul's begin (agent
-/// reference, 10.2), and not the `0x16` of a TLS hello.
+/// The first bytes of every connection. They differ from Consul's first byte (0 to 9) and from that
+/// of a TLS handshake (`0x16`).
 const MAGIC: [u8; 4] = *b"qrte";
-/// The first of them, by which a caller in plain is known.
+/// The first byte of the magic, which identifies a plaintext caller.
 pub(super) const FIRST_BYTE: u8 = b'q';
 /// The version of the protocol. Frames and payloads of another version are not understood.
 const VERSION: u16 = 1;
 /// Bytes of magic, version and length.
 const PRELUDE_BYTES: usize = 8;
-/// The longest body that is taken: two names of 128 bytes, two ids of up to 19 bytes, and room
-/// for later versions.
+/// The longest body accepted: two names of 128 bytes, two ids of up to 19 bytes, and room for later
+/// versions.
 const BODY_BYTES_MAX: u16 = 1_024;
 
-/// Why the other side's hello is not taken.
+/// Why the handshake failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HelloError {
@@ -38,7 +38,7 @@ pub enum HelloError {
         /// The other side's.
         theirs: u16,
     },
-    /// The hello says what no agent would say.
+    /// The hello is invalid.
     #[error("its hello is malformed: {why}")]
     Malformed {
         /// What is wrong with it.
@@ -47,7 +47,7 @@ pub enum HelloError {
     /// The connection ended or broke within the hello.
     #[error("the connection ended during the hello: {0}")]
     Ended(io::ErrorKind),
-    /// The hello was not there in time.
+    /// The hello did not arrive in time.
     #[error("it sent no hello in time")]
     Slow,
     /// The two do not agree about TLS.
@@ -79,8 +79,8 @@ pub(super) async fn send(
     write(to, &out).await
 }
 
-/// Answers a caller that speaks TLS with the prelude alone, which no TLS begins with: it shows that
-/// an agent is here, and not who.
+/// Answers a TLS caller with only the prelude, which is not valid TLS. The caller learns that a
+/// plaintext agent listens here, but not its identity.
 ///
 /// # Errors
 ///
@@ -93,13 +93,13 @@ pub(super) async fn send_bare(to: &mut (impl AsyncWrite + Unpin)) -> Result<(), 
     write(to, &out).await
 }
 
-/// Writes, and brings out what a sealed stream may hold back.
+/// Writes and flushes, because a TLS stream buffers its output.
 async fn write(to: &mut (impl AsyncWrite + Unpin), out: &[u8]) -> Result<(), HelloError> {
     to.write_all(out).await.map_err(ended)?;
     to.flush().await.map_err(ended)
 }
 
-/// Reads the first byte, which tells what the other side speaks.
+/// Reads the first byte, which identifies the other side's protocol.
 ///
 /// # Errors
 ///
@@ -108,11 +108,11 @@ pub(super) async fn first(from: &mut (impl AsyncRead + Unpin)) -> Result<u8, Hel
     from.read_u8().await.map_err(ended)
 }
 
-/// Reads the other side's hello, whose first byte is there.
+/// Reads the rest of the other side's hello, after its first byte.
 ///
 /// # Errors
 ///
-/// Any but `Slow`: the deadline is the caller's.
+/// Any except `Slow`, because the caller enforces the deadline.
 pub(super) async fn receive(
     first: u8,
     from: &mut (impl AsyncRead + Unpin),

@@ -1,7 +1,7 @@
-//! Who this agent is when it speaks to another, and the rule that keeps clusters apart.
+//! This agent's identity on the server port, and the rule that keeps clusters apart.
 //!
-//! The rule (design, section 4): another non-zero cluster is refused at the door, counted, and
-//! reported by both sides with names and ids. A blank agent may talk to anyone.
+//! An agent with a different cluster id is refused. Both sides count the conflict and report it
+//! with names and ids. An agent that has no cluster id yet may talk to any agent.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -15,13 +15,13 @@ use tokio::time::Instant;
 use crate::tls::Tls;
 use crate::types::{ClusterId, Datacenter, NodeId, NodeName};
 
-/// How often a conflict that goes on is a line in the log (demand study, P4).
+/// How often a continuing conflict is logged.
 const TELL_INTERVAL: Duration = Duration::from_mins(1);
 
-/// How many conflicts are a line in the log within that time.
+/// How many different conflicts are logged per interval.
 const TOLD_MAX: usize = 16;
 
-/// What an agent says of itself in its hello, and of whom it heard.
+/// The identity that an agent sends in its hello.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
     /// The node.
@@ -30,9 +30,9 @@ pub struct Party {
     pub name: NodeName,
     /// Its datacenter.
     pub datacenter: Datacenter,
-    /// Its cluster; none while it is blank.
+    /// Its cluster, if it has joined one.
     pub cluster: Option<ClusterId>,
-    /// Which of its lives it is; 0 if it does not say.
+    /// Identifies this run of the agent; 0 if unknown.
     pub generation: u64,
 }
 
@@ -49,20 +49,20 @@ impl fmt::Display for Party {
 /// The agent at the other end of a connection, as it was when it said hello.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
-    /// What it said of itself.
+    /// The identity in its hello.
     pub party: Party,
     /// Its end of the connection: the address dialled, or the one it dialled from.
     pub addr: SocketAddr,
 }
 
-/// Who asks, of one request.
+/// The sender of a request.
 #[derive(Debug, Clone)]
 pub struct Caller {
     /// The agent at the other end.
     pub remote: Arc<Remote>,
     /// Its cluster as it sent this request; newer than the hello's.
     pub cluster: Option<ClusterId>,
-    /// It may speak as a server: its certificate is a server's, or that is not asked for.
+    /// Whether the caller may act as a server: it has a server certificate, or none is required.
     pub may_be_server: bool,
 }
 
@@ -73,7 +73,7 @@ pub struct Conflict {
     pub own: Party,
     /// The other agent, with the cluster it was in.
     pub other: Party,
-    /// Where the other one is.
+    /// The other agent's address.
     pub addr: SocketAddr,
 }
 
@@ -84,7 +84,7 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// What was refused at the door so far, by this agent or by the other one.
+/// The cluster conflicts so far, whichever side detected them.
 #[derive(Debug, Clone, Default)]
 pub struct Conflicts {
     /// Refusals since the start, of connections and of requests.
@@ -93,7 +93,7 @@ pub struct Conflicts {
     pub last: Option<Arc<Conflict>>,
 }
 
-/// Who this agent is. Clones share the count of conflicts.
+/// This agent's identity. Clones share the count of conflicts.
 #[derive(Debug, Clone)]
 pub struct Identity {
     node_id: NodeId,
@@ -106,7 +106,7 @@ pub struct Identity {
     tls: Tls,
 }
 
-/// Which conflicts were a line in the log, and when.
+/// Which conflicts were logged, and when.
 type Told = Vec<(NodeId, Option<ClusterId>, Instant)>;
 
 impl Identity {
@@ -129,14 +129,14 @@ impl Identity {
         }
     }
 
-    /// The same identity in one of its lives: milliseconds since 1970 at the start of the process.
+    /// Sets the generation: the start time of the process, in milliseconds since 1970.
     #[must_use]
     pub fn in_life(mut self, generation: u64) -> Self {
         self.generation = generation;
         self
     }
 
-    /// The same identity, proven by certificates; without, connections are plain.
+    /// Sets the TLS certificates. Without them, connections are plaintext.
     #[must_use]
     pub fn proven_by(mut self, tls: Tls) -> Self {
         self.tls = tls;
@@ -148,7 +148,7 @@ impl Identity {
         &self.tls
     }
 
-    /// The conflicts so far; changes with each one.
+    /// Watches the conflicts; notified on each new conflict.
     pub fn conflicts(&self) -> watch::Receiver<Conflicts> {
         self.conflicts.subscribe()
     }
@@ -169,7 +169,7 @@ impl Identity {
         }
     }
 
-    /// The door: refuses another non-zero cluster than ours.
+    /// Refuses the other agent if both sides have a cluster id and the ids differ.
     ///
     /// # Errors
     ///
@@ -186,7 +186,7 @@ impl Identity {
         }
     }
 
-    /// Counts and reports a conflict: ours by the door, or the other side's word of it.
+    /// Counts and reports a conflict, whether detected here or reported by the other side.
     pub(super) fn conflict(
         &self,
         remote: &Remote,
@@ -217,8 +217,8 @@ impl Identity {
         conflict
     }
 
-    /// Says whether a conflict with this agent is to be a line in the log: once a minute for each,
-    /// and for a bounded number of them.
+    /// Whether to log a conflict with this agent: once a minute per agent, for a limited number of
+    /// agents.
     fn may_tell(&self, other: &Party, now: Instant) -> bool {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         told.retain(|(_, _, at)| now.saturating_duration_since(*at) < TELL_INTERVAL);

@@ -21,7 +21,7 @@ const REASON_BYTES_MAX: usize = 4 << 10;
 /// A request that was run.
 struct Done {
     id: u64,
-    /// Size of the request, to be taken off what runs.
+    /// Size of the request, to subtract from `running_bytes`.
     bytes: usize,
     answer: Result<Bytes, Refusal>,
 }
@@ -52,9 +52,9 @@ impl<S: Service> Inbound<S> {
         }
     }
 
-    /// Serves until the caller closes, or nothing happens for twice the idle time. Requests that
-    /// run by then run to their end, unanswered. Told to stop, it says so to the caller, who closes
-    /// once the last answer is there: closed by this side, the socket could lose it.
+    /// Serves until the caller closes the connection or it is idle for twice the idle time.
+    /// Requests still running then finish unanswered. On shutdown it notifies the caller, which
+    /// closes after the last answer; closing from this side could lose that answer.
     pub(super) async fn run(mut self, stream: Stream) -> io::Result<()> {
         let ended = self.serve(stream).await;
         while let Some(done) = self.running.join_next().await {
@@ -81,8 +81,8 @@ impl<S: Service> Inbound<S> {
                 frame = frames.next(), if self.has_room() => {
                     let Some(frame) = frame else { return Ok(()) };
                     last_frame = Instant::now();
-                    // What comes now was sent before the caller heard that we stop: it was told
-                    // by the same frame that none of it is run.
+                    // Ignore requests that crossed our `Closing` frame. That frame tells the caller
+                    // that they were not run.
                     if !stopping {
                         self.take(frame?)?;
                     }
@@ -115,7 +115,7 @@ impl<S: Service> Inbound<S> {
             && self.outbox.remaining() < self.door.limits.unsent_bytes
     }
 
-    /// Takes one request: to the door, then to the service.
+    /// Checks a request's cluster id and passes the request to the service.
     fn take(&mut self, frame: Frame) -> io::Result<()> {
         let Frame {
             kind,
@@ -158,7 +158,7 @@ impl<S: Service> Inbound<S> {
         Ok(())
     }
 
-    /// Sends what a request came to, and whatever else is ready with it.
+    /// Queues the answer to a finished request, and any other answers that are ready.
     fn answer(&mut self, done: Result<Done, JoinError>) {
         let mut next = Some(done);
         while let Some(done) = next {

@@ -1,20 +1,20 @@
-//! The bounds of the room, and why they are what they are.
+//! The limits of the server port, with the reason for each.
 
 use std::time::Duration;
 
 use crate::host::descriptor_share;
 
-/// Sizes, counts and times that nothing from outside can exceed. [`Limits::default`] holds in an
-/// agent; smaller ones are for tests.
+/// Sizes, counts and times that nothing from outside can exceed. [`Limits::default`] applies in an
+/// agent; tests use smaller limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
     /// The largest payload of a frame, in bytes. Default 64 MiB: the largest single thing sent is
     /// a snapshot of the state, which lives in memory. Both sides must agree on it.
     pub payload_bytes: usize,
-    /// Connections served at once; the next one is closed. Default 4,096: four servers' worth of
-    /// a thousand agents; hostile ones that say nothing are gone after `hello`. Never more than a
-    /// third of the file descriptors that the process may hold.
+    /// Connections served at once; the next one is closed. Default 4,096: four times what a
+    /// thousand agents need. Connections that send nothing are closed after the `hello` timeout.
+    /// Never more than a third of the file descriptors that the process may hold.
     pub connections: usize,
     /// Requests running at once for one connection; the next one is answered "busy". Default
     /// 4,096, since a client agent forwards every blocking query over one connection.
@@ -24,15 +24,15 @@ pub struct Limits {
     /// Payload bytes of the requests running for one connection; above it no more is read until
     /// one ends. Default 128 MiB: two frames of the largest size.
     pub running_bytes: usize,
-    /// Bytes that wait to be written to one connection; above it no more is taken up. Default
-    /// 1 MiB, about a second at 10 Mbit/s; one frame more may wait.
+    /// Bytes that wait to be written to one connection; above it no more requests are accepted.
+    /// Default 1 MiB, about a second at 10 Mbit/s; one frame more may wait.
     pub unsent_bytes: usize,
-    /// Requests of one pool that wait for one connection to take them up. Default 1,024.
+    /// How many requests a pool queues for one connection. Default 1,024.
     pub queued: usize,
-    /// From dialling to connected. Default 2 s: a lost SYN is repeated after 1 s (RFC 6298,
-    /// section 2) and the next time after 3 s, when dialling afresh is quicker.
+    /// Timeout for connecting. Default 2 s: a lost SYN is repeated after 1 s (RFC 6298, section 2)
+    /// and the next time after 3 s, when dialling afresh is quicker.
     pub connect: Duration,
-    /// From connected to the other side's hello read. Default 5 s.
+    /// Timeout for reading the other side's hello after connecting. Default 5 s.
     pub hello: Duration,
     /// How long a write may make no progress before the connection is given up. Default 30 s: a
     /// stopped process may come back, a vanished one must not hold memory for the quarter of an

@@ -1,7 +1,7 @@
-//! The caller's side of one connection while it stands: requests out, answers back to those who
-//! wait.
+//! The caller's side of an established connection: sends requests and delivers their answers.
 //!
-//! Owns the socket and the table of who waits. Whatever ends the connection, every waiter is told.
+//! Owns the socket and the table of pending requests. Every waiter is notified when the connection
+//! ends, whatever the cause.
 
 use std::collections::HashMap;
 use std::io;
@@ -22,13 +22,13 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// The table of waiters is searched for ones that gave up when it has grown to this, and again
-/// each time it has doubled.
+/// Cancelled waiters are swept out when the table reaches this size, and again each time it
+/// doubles.
 const SWEEP_MIN: usize = 64;
 
-/// A request that was taken up.
+/// A request that has left the queue and awaits its answer.
 struct Waiter {
-    /// Our cluster as the request named it.
+    /// The cluster id that we sent with the request.
     cluster: Option<ClusterId>,
     reply: oneshot::Sender<Result<Bytes, RpcError>>,
 }
@@ -61,7 +61,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Runs to the connection's end, which every waiter is told, and gives its reason.
+    /// Runs until the connection ends, notifies all waiters, and returns the reason.
     pub(super) async fn run(
         mut self,
         stream: Stream,
@@ -129,7 +129,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Takes up what else is queued, so that it goes out in the same write.
+    /// Moves further queued requests to the outbox, so that they go out in the same write.
     fn take_up_more(&mut self, requests: &mut mpsc::Receiver<Outgoing>) {
         while self.outbox.remaining() < self.dialler.limits.unsent_bytes {
             match requests.try_recv() {
@@ -171,7 +171,7 @@ impl<'a> Link<'a> {
         self.sweep_at = SWEEP_MIN.max(self.waiting.len().saturating_mul(2));
     }
 
-    /// Gives an answer to whoever waits for it.
+    /// Delivers an answer to its waiter.
     fn hand_back(&mut self, frame: Frame) -> io::Result<()> {
         self.dialler.heard.fetch_add(1, Ordering::Relaxed);
         if frame.kind == Kind::Request {
@@ -193,8 +193,9 @@ impl<'a> Link<'a> {
         Ok(())
     }
 
-    /// A certificate that does not serve stays the connection's to its end: the next request goes
-    /// out on another, by when there may be a new one.
+    /// Tracks whether our certificate is accepted. A connection cannot change its certificate, so
+    /// after a rejection the next request uses a new connection, which picks up a reloaded
+    /// certificate.
     fn heed(&mut self, answer: &Result<Bytes, RpcError>) {
         let tls = self.dialler.identity.tls();
         match answer {
@@ -212,7 +213,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Takes no more requests, and tells those whose requests the listener did not take up.
+    /// Stops accepting requests, and fails those from id `from` on, which the listener did not run.
     fn give_back(&mut self, from: u64) {
         self.is_closing = true;
         let not_sent = RpcError::Broken {
@@ -226,7 +227,7 @@ impl<'a> Link<'a> {
         self.sweep();
     }
 
-    /// Tells those whose requests wait to be sent that they will not be.
+    /// Fails all queued requests with `NotSent`.
     fn refuse_queued(&self, requests: &mut mpsc::Receiver<Outgoing>) {
         requests.close();
         while let Ok(request) = requests.try_recv() {
@@ -238,7 +239,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// What a frame means to the one who waits for it.
+    /// Converts an answer frame to the result of its request.
     fn judge(&self, frame: Frame, ours: Option<ClusterId>) -> Result<Bytes, RpcError> {
         let Frame {
             kind,

@@ -1,4 +1,5 @@
-//! The server port: accepts connections, greets each, and serves it until told to stop.
+//! The server port: accepts connections, performs their handshakes, and serves them until told to
+//! stop.
 
 use std::future::Future;
 use std::io;
@@ -16,8 +17,8 @@ use super::{HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream};
 use crate::tls::{self, Accepted, Fault, TLS_FIRST_BYTE};
 
-/// How long accepting rests after the system refused one, mostly for want of file descriptors:
-/// long enough not to spin, short enough not to be noticed.
+/// The pause after a failed accept, usually for lack of file descriptors. Long enough not to spin,
+/// short enough not to be noticed.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
 /// A bound server port.
@@ -73,12 +74,12 @@ impl Listener {
         self.addr
     }
 
-    /// Serves until `shutdown` is there; then takes no more requests and gives those that run
-    /// [`Limits::drain`] to be answered.
+    /// Serves until `shutdown` completes. Then accepts no more requests, and gives running requests
+    /// [`Limits::drain`] to finish.
     ///
     /// # Panics
     ///
-    /// With the panic of a service's call, if there is one: half an agent is worse than none.
+    /// Propagates a panic of the service, so that a partly broken agent does not keep running.
     ///
     /// # Cancel safety
     ///
@@ -129,8 +130,8 @@ impl Listener {
     }
 }
 
-/// Takes the next connection. What the system refuses is mostly a want of file descriptors, and
-/// passes.
+/// Accepts the next connection. Retries on errors, which usually mean a temporary lack of file
+/// descriptors.
 async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, SocketAddr) {
     loop {
         match socket.accept().await {
@@ -150,7 +151,7 @@ async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, 
 pub(super) struct Door<S> {
     /// Answers requests.
     pub(super) service: Arc<S>,
-    /// Who we are.
+    /// This agent's identity.
     pub(super) identity: Identity,
     /// The bounds.
     pub(super) limits: Limits,
@@ -161,7 +162,7 @@ pub(super) struct Door<S> {
 }
 
 impl<S: Service> Door<S> {
-    /// Greets one connection and serves it to its end.
+    /// Performs the handshake and serves the connection until it ends.
     async fn serve(self: Arc<Self>, stream: Stream, from: SocketAddr) {
         let greeted = tokio::select! {
             greeted = timeout(self.limits.hello, self.greet(stream, from)) => greeted,
@@ -188,8 +189,8 @@ impl<S: Service> Door<S> {
         }
     }
 
-    /// Reads the caller's hello and answers with ours. Answers a conflict and another version
-    /// too, so that the caller learns whom it met; `None` is a conflict.
+    /// Reads the caller's hello and sends ours, even on a cluster conflict or version mismatch, so
+    /// that the caller can report it. Returns `None` on a conflict.
     async fn greet(
         &self,
         stream: Stream,
@@ -212,8 +213,8 @@ impl<S: Service> Door<S> {
         Ok(admitted.is_ok().then(|| (accepted, Arc::new(remote))))
     }
 
-    /// Finds out what the caller speaks and answers in kind, or tells it that it cannot be; gives
-    /// the first byte of its hello.
+    /// Detects TLS or plaintext and continues accordingly, or tells the caller that its choice is
+    /// not accepted. Returns the first byte of its hello.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
         let first = hello::first(&mut stream).await?;
@@ -239,7 +240,7 @@ impl<S: Service> Door<S> {
     }
 }
 
-/// What a task gave; goes down with one that panicked. `None` if it was aborted.
+/// A task's result, or `None` if it was aborted. Propagates its panic.
 pub(super) fn pass_panic_on<T>(ended: Result<T, JoinError>) -> Option<T> {
     match ended.map_err(JoinError::try_into_panic) {
         Ok(given) => Some(given),

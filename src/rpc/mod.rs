@@ -1,11 +1,10 @@
-//! Requests between agents on the server port (8300): frames over TCP, many requests at once on
-//! one connection, and a door that keeps clusters apart.
+//! Requests between agents on the server port (8300): frames over TCP, many requests at once on one
+//! connection, and a check of the cluster id that keeps clusters apart.
 //!
-//! Knows nothing of what is asked: a payload is bytes, the agent gives them their meaning. Never
-//! repeats a request that may have run; says instead, with each failure, whether it may have.
-//! Rules: design, sections 2 (8300), 4 (identity) and 8 (trust). Not Consul's wire (agent
-//! reference, 10.2), which begins with a byte from 0 to 9; ours begins with a letter, so that
-//! each tells the other at the first byte.
+//! Payloads are opaque bytes that the agent interprets. A request that may have run is never
+//! retried here; each error says whether it may have. This is not Consul's wire protocol: Consul's
+//! starts with a byte from 0 to 9 and ours with a letter, so a mix-up is detected at the first
+//! byte.
 //!
 //! ```text
 //!  caller                                                                        listener
@@ -18,7 +17,7 @@
 //! ```
 //!
 //! Numbers are big-endian; `length` counts what follows it. Both sides send a hello, the caller
-//! first. What is bounded, and by how much: [`Limits`].
+//! first. See [`Limits`] for the limits.
 
 mod error;
 mod frame;
@@ -44,8 +43,8 @@ pub use pool::Pool;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-/// Why a service did not do what was asked, in words for the caller. A failure that the caller
-/// must tell from others belongs into the answer's payload.
+/// Why a service refused a request, as text. A failure that the caller must handle specially
+/// belongs in the answer's payload instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refusal {
@@ -64,13 +63,12 @@ impl Refusal {
 
 /// Answers the requests that come through a [`Listener`].
 ///
-/// Calls run at the same time, those of one caller too. A call once begun is run to its end, even
-/// if the caller or the connection is gone by then, unless the listener itself stops: so a service
-/// needs no care for cancellation, but a time limit of its own. A panic ends [`Listener::serve`]
-/// with the same panic.
+/// Calls run concurrently, even those of one caller. A call runs to completion even if the caller
+/// disconnects, unless the listener stops. So a service need not be cancel-safe, but it needs its
+/// own time limit. A panic ends [`Listener::serve`] with the same panic.
 pub trait Service: Send + Sync + 'static {
-    /// Answers one request. The caller passed the door: it is of this agent's cluster, or one of
-    /// the two is blank.
+    /// Answers one request. The caller is in this agent's cluster, or one of the two has no cluster
+    /// yet.
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
-//! The caller's side of one connection, from its handle to its hello.
+//! The caller's side of a connection: its handle, dialling and the handshake.
 //!
 //! One task per connection, which begins with dialling. A request is queued from the start, while
 //! the connection is still being made, so that a slow dial outlives callers with short deadlines
-//! instead of being begun again by each. Once it stands, [`Link`] moves the frames.
+//! instead of being begun again by each. Once connected, [`Link`] moves the frames.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,8 +22,8 @@ use crate::host::{Host, Stream};
 pub(super) struct Outgoing {
     /// What is asked.
     pub(super) payload: Bytes,
-    /// Decides between the connection, which takes the request up, and the caller, which gives it
-    /// up: whoever sets it first. A request that its caller gave up first is never sent.
+    /// Settles the race between the connection sending the request and the caller cancelling it:
+    /// the first to set the flag wins. If the caller wins, the request is never sent.
     pub(super) claimed: Arc<AtomicBool>,
     /// Where the answer goes.
     pub(super) reply: oneshot::Sender<Result<Bytes, RpcError>>,
@@ -71,11 +71,11 @@ impl Connection {
 
 /// The task before there is a connection.
 pub(super) struct Dialler {
-    /// Whom to dial.
+    /// The address to dial.
     pub(super) addr: SocketAddr,
-    /// From where.
+    /// The host to dial from.
     pub(super) host: Arc<dyn Host>,
-    /// Who we are.
+    /// This agent's identity.
     pub(super) identity: Identity,
     /// The bounds.
     pub(super) limits: Limits,
@@ -103,7 +103,7 @@ impl Dialler {
         }
     }
 
-    /// Connects and greets.
+    /// Connects and performs the handshake.
     async fn dial(&self) -> Result<(Stream, Remote), RpcError> {
         let addr = self.addr;
         let unreachable = |error| RpcError::Unreachable {
@@ -130,7 +130,7 @@ impl Dialler {
         Ok((stream, remote))
     }
 
-    /// Seals the stream, if that is asked for, and exchanges hellos.
+    /// Starts TLS, if configured, and exchanges hellos.
     async fn greet(&self, stream: Stream) -> Result<(Stream, Party), HelloError> {
         let sealed = self.identity.tls().dial(stream).await;
         let mut stream = sealed.map_err(HelloError::Tls)?;

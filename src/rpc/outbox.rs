@@ -10,21 +10,21 @@ use tokio::time::{Instant, timeout_at};
 
 use super::frame::{Frame, HEAD_BYTES};
 
-/// How many heads are written into one allocation.
+/// How many frame headers are written into one allocation.
 const HEADS: usize = 64;
 
 /// What is to be written, in order.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
-    /// Heads and payloads by turns, none empty; the first may be written in part.
+    /// Alternating headers and payloads, none empty. The first may be partly written.
     chunks: VecDeque<Bytes>,
     /// Sum of their lengths.
     bytes: usize,
-    /// When bytes last went out, or came into an empty box.
+    /// When bytes were last written, or added to an empty outbox.
     moved: Option<Instant>,
-    /// Bytes were written that a sealed stream may still hold.
+    /// Whether written bytes may still be buffered in a TLS stream.
     is_unflushed: bool,
-    /// Room for the next heads.
+    /// Buffer for the next headers.
     heads: BytesMut,
 }
 
@@ -47,22 +47,22 @@ impl Outbox {
         }
     }
 
-    /// There is something to write, or to bring out.
+    /// Whether there is anything to write or flush.
     pub(super) const fn has_work(&self) -> bool {
         self.bytes > 0 || self.is_unflushed
     }
 
-    /// Writes as much as the connection takes at once; at least one byte if there is any. What was
-    /// written last is brought out, which a sealed stream does not do by itself.
+    /// Writes as much as the connection takes at once; at least one byte if there is any. Flushes
+    /// after the last byte, because a TLS stream buffers its output.
     ///
     /// # Errors
     ///
-    /// The connection's, and `TimedOut` if it took nothing for `stall`.
+    /// The connection's error, or `TimedOut` after no progress for `stall`.
     ///
     /// # Cancel safety
     ///
-    /// Safe: what was written is out of the box, what was not is still in it, what was not brought
-    /// out is work still, and the time without progress goes on to count.
+    /// Safe: unwritten bytes stay in the outbox, a pending flush is remembered, and the stall timer
+    /// keeps running.
     pub(super) async fn write_some(
         &mut self,
         to: &mut (impl AsyncWrite + Unpin),

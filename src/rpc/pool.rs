@@ -17,8 +17,8 @@ use crate::host::{Host, Real};
 
 /// The connections to other agents. Clones share them; the last one dropped closes them.
 ///
-/// Frames of one connection go one after another: whoever sends large payloads beside urgent
-/// ones (a snapshot beside heartbeats) keeps a second pool for the large.
+/// Frames on a connection are sent in order. Use a second pool for large payloads, such as
+/// snapshots, so that they do not delay urgent ones, such as heartbeats.
 #[derive(Debug, Clone)]
 pub struct Pool {
     shared: Arc<Shared>,
@@ -43,7 +43,7 @@ impl Pool {
         Self::on(Arc::new(Real), identity, limits)
     }
 
-    /// As [`Pool::with_limits`], dialling from another host than the computer itself.
+    /// As [`Pool::with_limits`], dialling from the given host, which may be simulated.
     pub fn on(host: Arc<dyn Host>, identity: Identity, limits: Limits) -> Self {
         Self {
             shared: Arc::new(Shared {
@@ -60,7 +60,8 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// Any but the two of binding; [`RpcError::outcome`] says whether the request may have run.
+    /// Any except `AddressInUse` and `Bind`; [`RpcError::outcome`] says whether the request may
+    /// have run.
     ///
     /// # Cancel safety
     ///
@@ -84,8 +85,8 @@ impl Pool {
             deadline,
         };
         match self.attempt(addr, payload.clone(), until).await {
-            // A kept connection that had broken, or rested too long, with this request still
-            // queued: what a fresh one says is the answer.
+            // The pooled connection broke or expired before the request was sent. Retry once on a
+            // new connection.
             Err(RpcError::Broken {
                 outcome: Outcome::NotSent,
                 ..
@@ -162,9 +163,9 @@ impl Pool {
         connection
     }
 
-    /// Makes new calls dial afresh, and lets those that wait on the old connection go on: after a
-    /// partition TCP may take two minutes (RFC 6298, section 2.5, with Linux' bound) to repeat
-    /// what was lost, when a new connection works at once.
+    /// Makes new calls open a new connection; pending calls keep the old one. After a partition,
+    /// TCP on Linux may wait two minutes to retransmit (RFC 6298, section 2.5), while a new
+    /// connection works at once.
     fn retire(&self, addr: SocketAddr, silent: &Connection) {
         let mut connections = self.shared.connections();
         if connections

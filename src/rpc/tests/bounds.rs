@@ -58,7 +58,7 @@ async fn connections_above_the_limit_are_closed_and_a_free_place_is_taken() {
     let error = late.call(served.addr, bytes("x"), LONG).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotSent);
     drop(pool);
-    // The listener learns of the free place by an event of its own.
+    // The listener notices the freed slot asynchronously.
     let place = async {
         while late.call(served.addr, bytes("x"), LONG).await.is_err() {
             tokio::task::yield_now().await;
@@ -194,7 +194,7 @@ async fn a_listener_that_does_not_greet_is_given_up() {
 
 #[tokio::test]
 async fn an_address_that_does_not_answer_at_all_is_given_up() {
-    // A full backlog drops what knocks, as a firewall would.
+    // A full backlog drops new connections, as a firewall would.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(loopback()).unwrap();
     let socket = socket.listen(1).unwrap();

@@ -1,4 +1,4 @@
-//! Who is let in: hellos, clusters, strangers.
+//! Admission: handshakes, cluster ids and foreign protocols.
 
 use super::*;
 

@@ -93,7 +93,7 @@ async fn a_request_that_runs_is_answered_before_the_listener_stops() {
     let stop = async {
         served.script.begun_one.notified().await;
         served.stop.send(()).unwrap();
-        // Once nobody accepts, the connections have been told to stop.
+        // Once the port refuses connections, the open ones have been told to stop.
         while TcpStream::connect(served.addr).await.is_ok() {
             tokio::task::yield_now().await;
         }
@@ -113,7 +113,7 @@ async fn many_requests_around_a_stop_are_each_answered_or_unsent() {
     let calls = (0..200).map(|number| {
         let pool = pool.clone();
         async move {
-            // Spread over the turns of the runtime in which the listener stops.
+            // Spread the requests over the scheduler ticks during which the listener stops.
             for _ in 0..number % 40 {
                 tokio::task::yield_now().await;
             }

@@ -63,7 +63,7 @@ async fn a_silent_peer_costs_the_deadline_and_then_its_connection() {
 
 #[tokio::test]
 async fn a_request_that_was_still_queued_is_sent_on_a_fresh_connection_once() {
-    // A connection that takes nothing up, so that all stays queued.
+    // A connection that sends nothing, so that all requests stay queued.
     let limits = Limits {
         unsent_bytes: 0,
         ..Limits::default()
@@ -133,7 +133,7 @@ async fn a_peer_that_stops_answers_what_it_took_up_and_gives_the_rest_back_unsen
         let mut stream = greet_by_hand(&socket, &other).await;
         let mut requests = [0; 60];
         stream.read_exact(&mut requests).await.unwrap();
-        // The second request is the first that is not run; the last byte of an id.
+        // A `Closing` frame (kind 6) with id 1: requests from the second on are not run.
         let mut closing = request(1, "");
         closing[4] = 6;
         stream.write_all(&closing).await.unwrap();

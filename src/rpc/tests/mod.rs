@@ -1,4 +1,4 @@
-//! The room as a whole: two agents over loopback, and agents that misbehave.
+//! The module as a whole: two agents over loopback, and agents that misbehave.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use crate::types::{ClusterId, NodeId};
 
 /// More than anything here takes; a test that needs it has failed.
 const LONG: Duration = Duration::from_secs(20);
-/// A deadline that is meant to pass.
+/// A deadline that is meant to expire.
 const SHORT: Duration = Duration::from_millis(50);
 
 /// An identity, and the cluster it will be in.
@@ -39,7 +39,7 @@ mod exchange;
 mod faults;
 mod sealed;
 
-/// A service that does what the request says, and by default answers it with itself.
+/// A service that does what the request says, and by default echoes it.
 #[derive(Default)]
 struct Script {
     begun: AtomicUsize,
@@ -72,7 +72,7 @@ impl Service for Script {
     }
 }
 
-/// A listener that runs, and the word that stops it.
+/// A running listener and its stop signal.
 struct Served {
     addr: SocketAddr,
     script: Arc<Script>,
@@ -117,7 +117,7 @@ async fn read_to_close(stream: &mut TcpStream) -> Vec<u8> {
     }
 }
 
-/// A listener of ours that greets each connection and leaves the rest to the test.
+/// Accepts a connection, performs the handshake and leaves the rest to the test.
 async fn greet_by_hand(socket: &TcpListener, identity: &Identity) -> TcpStream {
     let (mut stream, _from) = socket.accept().await.unwrap();
     let first = hello::first(&mut stream).await.unwrap();
@@ -126,7 +126,7 @@ async fn greet_by_hand(socket: &TcpListener, identity: &Identity) -> TcpStream {
     stream
 }
 
-/// A caller of ours that greets a listener and leaves the rest to the test.
+/// Connects, performs the handshake and leaves the rest to the test.
 async fn dial_by_hand(addr: SocketAddr, identity: &Identity) -> TcpStream {
     let mut stream = TcpStream::connect(addr).await.unwrap();
     hello::send(&mut stream, identity).await.unwrap();
@@ -135,7 +135,7 @@ async fn dial_by_hand(addr: SocketAddr, identity: &Identity) -> TcpStream {
     stream
 }
 
-/// Answers a request of one byte with itself.
+/// Echoes a one-byte request.
 async fn echo_by_hand(stream: &mut TcpStream) {
     let mut request = [0; 30];
     stream.read_exact(&mut request).await.unwrap();

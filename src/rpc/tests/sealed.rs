@@ -1,4 +1,4 @@
-//! Certificates on the server port: who is let in, who is told what.
+//! TLS on the server port: which callers are admitted, and what each side reports.
 
 use std::path::{Path, PathBuf};
 
@@ -78,7 +78,7 @@ async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
     assert_eq!(served.script.begun.load(Ordering::SeqCst), 0);
     let told = here.troubles(LONG)[0].fault.to_string();
     assert_eq!(source.to_string(), told);
-    // The listener takes note once the caller has read why.
+    // The listener records the fault after the caller has read the reason.
     let heard = async {
         loop {
             if let Some(trouble) = there.troubles(LONG).first() {
@@ -135,7 +135,7 @@ async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_tol
         here.contains("another CA signed it than the one in ca_file"),
         "{here}"
     );
-    // It trusts the right one, and shows a certificate of another.
+    // The caller trusts the right CA but presents a certificate from another CA.
     let mixed = Settings {
         ca_file: strict.ca_file.clone(),
         ..foreign.strict(SERVER)
@@ -170,12 +170,12 @@ async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_tol
 #[tokio::test]
 async fn what_is_not_verified_keeps_nobody_out_and_what_is_does() {
     let (pki, foreign) = (Pki::new(), Pki::new());
-    // Any name of the CA is taken, and no other CA.
+    // Any name signed by the CA is accepted, but no other CA is.
     let nameless = |settings: Settings| Settings {
         verify_server_hostname: false,
         ..settings
     };
-    // Plain and sealed callers are both served.
+    // Plaintext and TLS callers are both served.
     let open = Settings {
         verify_incoming: false,
         ..pki.strict(SERVER)
