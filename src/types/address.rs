@@ -106,7 +106,7 @@ impl FromStr for Address {
     }
 }
 
-/// Characters that no address has, and what their writer most likely meant.
+/// Characters that are invalid in an address, each with a hint about the likely mistake.
 const SLIPS: [(char, &str); 4] = [
     (',', "has a comma; write one address per entry"),
     (' ', "has a space; write one address per entry"),

@@ -1,4 +1,4 @@
-//! How a leader looks after its servers, as an operator sets it (agent reference, 2.8).
+//! The operator's settings for how the leader adds and removes servers.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ pub struct AutopilotConfig {
     pub last_contact_threshold: Duration,
     /// A server that lacks more log entries is unhealthy. Default 250.
     pub max_trailing_logs: u64,
-    /// Dead servers are not taken out if fewer voters were left. Default 0.
+    /// Dead servers are not removed if that would leave fewer voters than this. Default 0.
     pub min_quorum: u64,
     /// How long a new server has to be healthy before it votes. Default 10 s.
     pub server_stabilization_time: Duration,

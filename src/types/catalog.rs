@@ -1,7 +1,7 @@
 //! What the catalogue holds about a service and a health check, wherever it was registered.
 //!
-//! Parts that this program only keeps and gives back, such as the settings of a proxy, are JSON as
-//! a text: the formats of the log and of port 8300 cannot hold a value whose type is not known.
+//! Fields that are only stored and returned, such as a proxy's settings, are JSON strings, because
+//! postcard, the format of the log and the server port, cannot encode untyped values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// An instance of a service on a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
-    /// Names the instance on its node; in any letters' case.
+    /// Identifies the instance on its node; case-insensitive.
     pub id: String,
     /// Name that all instances share.
     pub name: String,
@@ -26,13 +26,14 @@ pub struct Service {
     pub port: u16,
     /// Path of a unix socket, if it listens on one.
     pub socket_path: String,
-    /// Texts that were attached to it.
+    /// Service metadata.
     pub meta: BTreeMap<String, String>,
     /// Other addresses by name, such as `lan` and `wan`.
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
-    /// Its share of the answers to SRV questions.
+    /// Its weights in DNS SRV records.
     pub weights: Weights,
-    /// Tags written to the catalogue by others are kept by its agent.
+    /// Its agent keeps tags that were changed directly in the catalogue instead of overwriting
+    /// them.
     pub enable_tag_override: bool,
     /// Settings of a proxy as JSON; empty if there are none.
     pub proxy: String,
@@ -51,7 +52,7 @@ pub struct ServiceAddress {
     pub port: u16,
 }
 
-/// How many of the answers go to an instance, by its health.
+/// An instance's weight in DNS SRV records, depending on its health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Weights {
     /// While all its checks pass.
@@ -81,25 +82,25 @@ pub struct Locality {
 /// A health check of a node, or of one service on it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
-    /// Names the check on its node; in any letters' case.
+    /// Identifies the check on its node; case-insensitive.
     pub id: String,
     /// Name for people.
     pub name: String,
-    /// What it found last.
+    /// The latest status.
     pub status: Health,
     /// A note for people.
     pub notes: String,
-    /// What it said last.
+    /// The latest output.
     pub output: String,
     /// The service that it belongs to; empty for a check of the node.
     pub service_id: String,
-    /// How it is made, such as `http` or `ttl`; empty if its agent does not say.
+    /// The type of check, such as `http` or `ttl`; empty if its agent does not say.
     pub kind: String,
     /// Time between two runs, as it was written.
     pub interval: String,
     /// Longest time of a run, as it was written.
     pub timeout: String,
-    /// Port that was opened for it beside a proxy; 0 if there is none.
+    /// The port on which a proxy exposes the check; 0 if there is none.
     pub exposed_port: u16,
     /// Its definition as JSON, if it was registered with one; else empty.
     pub definition: String,
@@ -120,7 +121,7 @@ pub enum Health {
 }
 
 impl Health {
-    /// The word of Consul's API.
+    /// The name in Consul's API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Passing => "passing",

@@ -1,10 +1,11 @@
-//! A place in the space of round-trip times: the distance of two nodes estimates theirs.
+//! Network coordinates: the distance between two nodes' coordinates estimates their round-trip
+//! time.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A number that is compared bit by bit, so that what holds it can be compared.
+/// An `f64` compared by its bits, so that types that contain it can implement `Eq`.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Real(pub f64);
 
@@ -16,16 +17,16 @@ impl PartialEq for Real {
 
 impl Eq for Real {}
 
-/// A network coordinate (Vivaldi, with a height for the way to the network); in seconds.
+/// A Vivaldi network coordinate with a height, in seconds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coordinate {
-    /// The place; eight numbers in Consul.
+    /// The position; eight dimensions in Consul.
     pub vec: Vec<Real>,
-    /// How sure it is; smaller is better.
+    /// The estimated error; smaller is better.
     pub error: Real,
-    /// Correction by what was measured last.
+    /// An offset derived from recent measurements.
     pub adjustment: Real,
-    /// The way from the node to the network.
+    /// The latency of the node's access link.
     pub height: Real,
 }
 

@@ -149,7 +149,7 @@ mod tests {
         fn what_is_written_reads_back(nanos in 0..1_000_000_000_000_000_u64) {
             let time = Duration::from_nanos(nanos);
             let read = parse(&format(time)).unwrap();
-            // Read through a float.
+            // Parsing goes through a float, so it is not exact.
             prop_assert!(read.abs_diff(time) < Duration::from_micros(1));
         }
 

@@ -1,9 +1,8 @@
 //! JSON objects as programs written for Consul send them, and as its configuration files hold them.
 //!
-//! Names count in any letters' case and with or without underscores: `ServiceID`, `serviceid` and
-//! `service_id` are one field. `null` is a field that is not there. Numbers and truth values may be
-//! texts, a single value may stand for a list of one, and a duration is a text such as `10s` or a
-//! count of nanoseconds.
+//! Field names ignore case and underscores: `ServiceID`, `serviceid` and `service_id` are one
+//! field. `null` counts as absent. Numbers and booleans may be strings, a single value may stand
+//! for a list of one, and a duration is a string such as `10s` or a count of nanoseconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use super::duration;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {expected} is expected, not {found}")]
 pub struct LooseError {
-    /// The field with those around it, such as `Checks.Interval`.
+    /// The field's path, such as `Checks.Interval`.
     pub field: String,
     /// What it should hold.
     pub expected: &'static str,
@@ -28,17 +27,17 @@ pub struct LooseError {
 #[derive(Debug, Clone, Default)]
 pub struct Loose {
     fields: Map<String, Value>,
-    /// Names of the fields around it, each with a dot.
+    /// The path of this object, with a trailing dot.
     within: String,
 }
 
 type Taken<T> = Result<T, LooseError>;
 
 impl Loose {
-    /// Opens an object; `null` is one without fields.
+    /// Wraps an object; `null` counts as an empty object.
     ///
     /// # Errors
-    /// It is something else.
+    /// The value is not an object.
     pub fn new(value: Value) -> Taken<Self> {
         Self::within(value, String::new())
     }
@@ -71,12 +70,12 @@ impl Loose {
         fields.any(|(known, value)| is_same(known, name) && !value.is_null())
     }
 
-    /// Names of the fields that nobody took out.
+    /// Names of the fields that have not been taken.
     pub fn left(&self) -> impl Iterator<Item = &str> {
         self.fields.keys().map(String::as_str)
     }
 
-    /// A text; empty if it is not there.
+    /// A string; empty if absent.
     ///
     /// # Errors
     /// It is a list or an object.
@@ -85,10 +84,10 @@ impl Loose {
         text(value).map_err(|value| wrong(&self.path(name), "a text", &value))
     }
 
-    /// A truth value; false if it is not there.
+    /// A boolean; false if absent.
     ///
     /// # Errors
-    /// It is something else.
+    /// The value cannot be read as a boolean.
     pub fn flag(&mut self, name: &str) -> Taken<bool> {
         let value = self.take(name).unwrap_or(Value::Bool(false));
         match &value {
@@ -104,10 +103,10 @@ impl Loose {
         Err(wrong(&self.path(name), "true or false", &value))
     }
 
-    /// A whole number of a type; none if it is not there.
+    /// An integer; `None` if absent.
     ///
     /// # Errors
-    /// It is none, or does not fit the type.
+    /// The value is not an integer, or does not fit `T`.
     pub fn number<T: TryFrom<i64>>(&mut self, name: &str) -> Taken<Option<T>> {
         let Some(value) = self.take(name) else {
             return Ok(None);
@@ -129,7 +128,7 @@ impl Loose {
     /// A duration; none if it is not there or empty.
     ///
     /// # Errors
-    /// It is none.
+    /// The value is not a duration.
     pub fn duration(&mut self, name: &str) -> Taken<Option<Duration>> {
         let Some(value) = self.take(name) else {
             return Ok(None);
@@ -147,20 +146,20 @@ impl Loose {
         }
     }
 
-    /// A list of texts; empty if it is not there.
+    /// A list of strings; empty if absent.
     ///
     /// # Errors
-    /// An element is no text.
+    /// An element is a list or an object.
     pub fn texts(&mut self, name: &str) -> Taken<Vec<String>> {
         let values = self.values(name).into_iter();
         let all: Result<Vec<String>, Value> = values.map(text).collect();
         all.map_err(|value| wrong(&self.path(name), "a list of texts", &value))
     }
 
-    /// Texts by names that people chose: they stay as they are written.
+    /// A map of strings. Its keys are user data and are kept exactly as written.
     ///
     /// # Errors
-    /// It is no object, or a value is no text.
+    /// The field is not an object, or one of its values is a list or an object.
     pub fn map(&mut self, name: &str) -> Taken<BTreeMap<String, String>> {
         let value = self.take(name).unwrap_or_default();
         let path = self.path(name);
@@ -181,7 +180,7 @@ impl Loose {
     /// An object; none if it is not there.
     ///
     /// # Errors
-    /// It is something else.
+    /// The value is not an object.
     pub fn object(&mut self, name: &str) -> Taken<Option<Self>> {
         let within = self.path(name) + ".";
         let value = self.take(name);
@@ -191,7 +190,7 @@ impl Loose {
     /// A list of objects; empty if it is not there.
     ///
     /// # Errors
-    /// An element is no object.
+    /// An element is not an object.
     pub fn objects(&mut self, name: &str) -> Taken<Vec<Self>> {
         let within = self.path(name) + ".";
         let values = self.values(name).into_iter();
@@ -217,7 +216,7 @@ fn is_same(one: &str, other: &str) -> bool {
     one == other || plain(one) == plain(other)
 }
 
-/// The text of a value, or the value if it has none.
+/// Converts a scalar to a string. Returns a list or an object as the error.
 fn text(value: Value) -> Result<String, Value> {
     match value {
         Value::String(text) => Ok(text),

@@ -1,4 +1,4 @@
-//! What a member says of itself, and how gossip sees it.
+//! What a member announces about itself, and its status in gossip.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,32 +7,32 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterId, Datacenter, NodeId, NodeName, RaftId};
 
-/// A member's own word, as it last gave it. Only the member itself writes it; others pass it on.
+/// A member's description of itself. Only that member changes it; others pass it on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    /// Who speaks.
+    /// The member's node id.
     pub node_id: NodeId,
     /// The name it goes by.
     pub name: NodeName,
     /// The datacenter it is in.
     pub datacenter: Datacenter,
-    /// Start of the process in milliseconds since the Unix epoch, and never less than one life
-    /// ago: tells an old life's word from a new one's.
+    /// The process's start time in milliseconds since the Unix epoch, always higher than in the
+    /// previous run. Orders announcements across restarts.
     pub generation: u64,
-    /// Counts the changes of the word within one life.
+    /// Counts the changes to the announcement within one run.
     pub version: u64,
     /// Where its gossip listens, over UDP and TCP.
     pub gossip_addr: SocketAddr,
     /// Version of the program, such as `0.1.0`.
     pub build: String,
-    /// The cluster it belongs to; none while it is blank.
+    /// The cluster it belongs to, if it has joined one.
     pub cluster: Option<ClusterId>,
     /// Server or client.
     pub role: Role,
 }
 
 impl Announcement {
-    /// The server's part, if a server speaks.
+    /// The server fields, if the member is a server.
     pub const fn server(&self) -> Option<&ServerRole> {
         match &self.role {
             Role::Server(server) => Some(server),
@@ -40,7 +40,7 @@ impl Announcement {
         }
     }
 
-    /// Says whether this word is newer than the other of the same member.
+    /// Whether this announcement is newer than another from the same member.
     pub fn is_newer(&self, other: &Self) -> bool {
         (self.generation, self.version) > (other.generation, other.version)
     }
@@ -55,7 +55,7 @@ pub enum Role {
     Server(ServerRole),
 }
 
-/// What a server adds to its word.
+/// The additional fields in a server's announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerRole {
     /// The raft node of this data directory.
@@ -75,14 +75,14 @@ pub enum MemberStatus {
     Alive,
     /// It said that it is about to leave.
     Leaving,
-    /// It left of its own will, or was made to.
+    /// It left, voluntarily or through `force-leave`.
     Left,
     /// It does not answer and did not say that it leaves.
     Failed,
 }
 
 impl MemberStatus {
-    /// The number that Consul's API gives for the status (agent reference, 6.3).
+    /// The number that Consul's API gives for the status.
     pub const fn code(self) -> u8 {
         match self {
             Self::Alive => 1,
@@ -106,8 +106,8 @@ impl MemberStatus {
 /// A member as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// What it last said of itself. Shared: many lists hold the same word.
+    /// Its latest announcement, shared between copies of the member list.
     pub says: Arc<Announcement>,
-    /// Whether it is there.
+    /// Its status.
     pub status: MemberStatus,
 }

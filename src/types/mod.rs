@@ -1,4 +1,4 @@
-//! Words that all rooms share: ids, names, addresses, and what a member says of itself.
+//! Types that all modules share: ids, names, addresses and member announcements.
 //!
 //! Pure: no I/O, no clock, no randomness. Ids are minted elsewhere and handed in.
 

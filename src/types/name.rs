@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name that is taken, in bytes: memberlist's own bound for a node name is 128.
+/// The longest name allowed, in bytes: memberlist's own bound for a node name is 128.
 const NAME_BYTES_MAX: usize = 128;
 
-/// A name that is not taken.
+/// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name has no character.
@@ -25,7 +25,7 @@ pub enum NameError {
     Character {
         /// The name as given.
         name: String,
-        /// The first character that is not taken.
+        /// The first invalid character.
         found: char,
         /// What may be written instead.
         allowed: &'static str,

@@ -1,13 +1,13 @@
-//! Why an agent does not serve, or that it does: the one list of reasons.
+//! The list of all reason codes, which say whether an agent is ready and, if not, why.
 //!
 //! A code is stable: operators, scripts, tests and metric labels rely on it. The prose is derived
-//! from the code, never the other way round, and may change (demand report, P8; design, section
-//! 6). The page "What the codes mean" is made from this list.
+//! from the code, never the other way round, and may change. The page "What the codes mean" is made
+//! from this list.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// What sort of reason it is, and who can do something about it: the chapters of the page.
+/// The category of a reason. Each is a section of the page "What the codes mean".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
     /// Nothing is wrong, or it passes by itself.
@@ -35,7 +35,7 @@ impl Stage {
     }
 }
 
-/// A text that is no code of this version.
+/// A string that is not a reason code in this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is no reason code of this version")]
 pub struct ReasonError {
@@ -45,7 +45,7 @@ pub struct ReasonError {
 
 macro_rules! reasons {
     ($($name:ident, $stage:ident, $code:literal, $meaning:literal, $advice:literal;)*) => {
-        /// Why. See the page "What the codes mean".
+        /// Why an agent is or is not ready. See the page "What the codes mean".
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Reason {
             $(#[doc = concat!("`", $code, "`: ", $meaning)] $name,)*

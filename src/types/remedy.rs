@@ -1,13 +1,12 @@
-//! What helps when a disk refuses.
+//! Advice for the operator when a disk write fails.
 
 use std::io::{self, ErrorKind};
 
-/// How the system's errors ENFILE and EMFILE end when they are told: no kind stands for them, and
-/// who passes them on keeps but their words.
+/// The message suffixes of ENFILE and EMFILE. They have no `ErrorKind`, and libraries that wrap
+/// them keep only the message.
 const TOO_MANY_OPEN: [&str; 2] = ["(os error 23)", "(os error 24)"];
 
-/// What an operator does when a disk refused to write, by the system's word for it: the end of a
-/// line that names the file and the word itself.
+/// Advice for a failed disk write, to append to a message that names the file and the error.
 #[must_use]
 pub fn remedy(refusal: &io::Error) -> &'static str {
     let told = refusal.to_string();

@@ -9,7 +9,7 @@ use super::SessionId;
 /// A session as it was asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// Names it.
+    /// The session's id.
     pub id: SessionId,
     /// Name for people; may be empty.
     pub name: String,
@@ -19,7 +19,7 @@ pub struct Session {
     pub lock_delay: Duration,
     /// What becomes of the keys that it locked.
     pub behavior: SessionBehavior,
-    /// It ends if it is not renewed for so long; none: it does not expire.
+    /// The session ends unless it is renewed within this time; `None` if it does not expire.
     pub ttl: Option<Duration>,
     /// The TTL as it was written.
     pub ttl_text: String,
@@ -40,7 +40,7 @@ pub enum SessionBehavior {
 }
 
 impl SessionBehavior {
-    /// The word of Consul's API.
+    /// The name in Consul's API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Release => "release",
