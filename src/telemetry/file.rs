@@ -1,4 +1,4 @@
-//! A log file that is replaced when it is too old or too large.
+//! A log file that is rotated when it is too old or too large.
 //!
 //! Names are Consul's: the current file keeps its name, and an old one gets the time of its end
 //! in nanoseconds since 1970, as `consul-1700000000000000000.log`.
@@ -9,17 +9,17 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The file in a folder that was given for a file, Consul's.
+/// The file name used when the configured path is a directory, as in Consul.
 const FILE_NAME: &str = "consul.log";
 
-/// When a log file is replaced by a new one, and how many old ones stay.
+/// When a log file is rotated, and how many old files are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rotation {
-    /// Bytes after which it is; 0 for no bound.
+    /// Rotate after this many bytes; 0 for no limit.
     pub max_bytes: u64,
-    /// Time after which it is.
+    /// Rotate after this time.
     pub max_age: Duration,
-    /// How many old ones stay; all if none.
+    /// How many old files to keep; `None` keeps all.
     pub kept: Option<usize>,
 }
 
@@ -73,7 +73,7 @@ impl LogFile {
         let age = self.since.elapsed().unwrap_or_default();
         let is_full = self.rotation.max_bytes > 0 && self.bytes >= self.rotation.max_bytes;
         if is_full || age >= self.rotation.max_age {
-            // The old file goes on where there can be no new one.
+            // If rotation fails, keep writing to the old file.
             drop(self.replace());
         }
         self.bytes = self
@@ -83,7 +83,7 @@ impl LogFile {
     }
 
     fn replace(&mut self) -> io::Result<()> {
-        // Also after a failure, which would else be met again at every line.
+        // Reset first, so that a failed rotation is not retried on every line.
         (self.since, self.bytes) = (SystemTime::now(), 0);
         let end = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let (start, ending) = self.name_parts();
@@ -95,7 +95,7 @@ impl LogFile {
         self.remove_old()
     }
 
-    /// What stands before and after the time in the name of an old file.
+    /// The prefix and suffix around the timestamp in a rotated file's name.
     fn name_parts(&self) -> (String, String) {
         let start = self.path.file_stem().unwrap_or_default();
         let ending = match self.path.extension() {
@@ -105,7 +105,7 @@ impl LogFile {
         (format!("{}-", start.to_string_lossy()), ending)
     }
 
-    /// Removes the oldest of the old files that are too many.
+    /// Removes the oldest rotated files beyond the limit.
     fn remove_old(&self) -> io::Result<()> {
         let Some(kept) = self.rotation.kept else {
             return Ok(());

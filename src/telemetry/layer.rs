@@ -69,7 +69,7 @@ where
             fields,
         };
         let text = line.render(self.format);
-        // Nobody is left to be told that the log cannot be written.
+        // There is nowhere to report a failure to write the log.
         drop(
             self.writer
                 .make_writer_for(metadata)

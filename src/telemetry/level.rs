@@ -15,9 +15,9 @@ pub enum Level {
     /// What the operator asked for happened. The default, as in Consul.
     #[default]
     Info,
-    /// To be watched; it may heal.
+    /// A problem that may resolve itself.
     Warn,
-    /// To be acted on.
+    /// A problem that needs action.
     Error,
 }
 

@@ -1,8 +1,7 @@
 //! The form of one line, as text and as JSON.
 //!
-//! Consul's, which is that of Go's `hclog`, with one difference: a line break in a value is
-//! escaped in place of being written over several lines, so that a line is always one event and
-//! nobody can write lines of his own by way of a name or an error.
+//! The format is Consul's (Go's `hclog`), except that line breaks in values are escaped. So one
+//! line is always one event, and a crafted name or error cannot forge log lines.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write};
@@ -29,15 +28,15 @@ pub(super) type Fields = Vec<(&'static str, Value)>;
 /// One event, ready to be written.
 #[derive(Debug)]
 pub(super) struct Line<'a> {
-    /// When.
+    /// The timestamp.
     pub(super) time: SystemTime,
-    /// How bad.
+    /// The severity.
     pub(super) level: Level,
     /// `tracing`'s target: a logger's name, or a module path.
     pub(super) target: &'a str,
-    /// What.
+    /// The message.
     pub(super) message: String,
-    /// With what.
+    /// The structured fields.
     pub(super) fields: Fields,
 }
 
@@ -49,7 +48,7 @@ impl Line<'_> {
             Format::Text => self.write_text(&mut out),
             Format::Json => self.write_json(&mut out),
         };
-        // Writing to a string fails only if a value's own form does.
+        // Writing to a string fails only if a value's formatter does.
         if written.is_err() {
             out.push_str("(a field cannot be written)");
         }
@@ -106,8 +105,8 @@ impl Line<'_> {
     }
 }
 
-/// The logger's name of a target. Ours are named as Consul's parts; a module path becomes the
-/// room's name below `agent`; a dependency keeps its own.
+/// Maps a `tracing` target to a logger name in Consul's style: `quorate::join` becomes
+/// `agent.join`. Dependencies keep their own names.
 fn logger(target: &str) -> Cow<'_, str> {
     let mut path = target.split("::");
     match (path.next(), path.next()) {
@@ -120,13 +119,13 @@ fn logger(target: &str) -> Cow<'_, str> {
     }
 }
 
-/// As `hclog`: white space, quotes, and what does not show.
+/// As in `hclog`, values with whitespace, quotes or control characters are quoted.
 fn needs_quotes(text: &str) -> bool {
     text.chars()
         .any(|c| c.is_whitespace() || c.is_control() || c == '"')
 }
 
-/// Writes control characters in Rust's escapes, of which those that occur are Go's too.
+/// Writes text with control characters in Rust's escapes; the common ones match Go's.
 fn write_escaped(out: &mut String, text: &str) -> fmt::Result {
     for c in text.chars() {
         if c.is_control() {

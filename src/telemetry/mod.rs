@@ -1,11 +1,9 @@
 //! The log: lines in Consul's form, as text or JSON, on standard output, and in a file and in syslog
 //! if they are asked for.
 //!
-//! Sets up what the rest only uses through `tracing`. Decides the form of a line and what is
-//! shown; never what is worth a line. Rules: agent reference, 2.11 (form of a line), style,
-//! section on logs.
+//! Other modules log through `tracing`. This module only formats, filters and writes their events.
 //!
-//! A line's message is constant; what varies is a field. One thing has one spelling:
+//! A line's message is constant; what varies is a field. Use these field names:
 //!
 //! | field | what |
 //! |---|---|
@@ -13,7 +11,7 @@
 //! | `member` | name of a node as gossip sees it |
 //! | `addr` | address with port |
 //! | `cluster` | a cluster id |
-//! | `key`, `accepted` | the gossip key that seals, those that only open: by fingerprint |
+//! | `key`, `accepted` | fingerprints of the primary gossip key and of the decrypt-only keys |
 //! | `source` | index of a source of addresses, from 0 |
 //! | `provider` | name of a provider |
 //! | `attempt` | number of a try, from 1 |
@@ -24,7 +22,7 @@
 //! | `index` | raft log index |
 //! | `reason` | a stable reason code, such as `waiting-for-servers` |
 //! | `detail` | the reason in one line, with names |
-//! | `wait_ms`, `elapsed_ms` | a time to come, a time past |
+//! | `wait_ms`, `elapsed_ms` | a wait that begins, a time that has passed |
 //! | `error` | an error by its `Display` |
 //!
 //! Where Consul's wording is kept, so are its fields.
@@ -60,14 +58,14 @@ pub struct LogError {
     source: SetGlobalDefaultError,
 }
 
-/// Turns the log up and down while the process runs.
+/// Changes the log level at run time.
 #[derive(Debug, Clone)]
 pub struct Dial(reload::Handle<Targets, Registry>);
 
 impl Dial {
     /// Logs from this level on.
     pub fn set(&self, level: Level) {
-        // It fails only once there is no log any more.
+        // This fails only if the subscriber has been dropped.
         drop(self.0.reload(shown(level)));
     }
 }
@@ -81,7 +79,7 @@ pub fn init(level: Level, format: Format) -> Result<Dial, LogError> {
     init_to(level, format, Outputs::default())
 }
 
-/// As [`init`], and to what else is asked for.
+/// Like [`init`], with additional outputs.
 ///
 /// # Errors
 ///
@@ -92,8 +90,8 @@ pub fn init_to(level: Level, format: Format, outputs: Outputs) -> Result<Dial, L
     Ok(dial)
 }
 
-/// As [`init`], to any writer and without setting it up: for tests, and for programs that embed
-/// an agent.
+/// Like [`init`], but writes to any writer and returns the subscriber without installing it. For
+/// tests, and for programs that embed an agent.
 pub fn subscriber<W>(level: Level, format: Format, writer: W) -> impl Subscriber + Send + Sync
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
@@ -110,9 +108,9 @@ where
     (Registry::default().with(lines), Dial(handle))
 }
 
-/// Our own lines from the level on; those of dependencies from `warn` on, since what they say
-/// below that is about themselves. Raft's library warns at every heartbeat to a dead peer; what an
-/// operator needs of that is in our own lines.
+/// The log filter. Dependencies log at `warn` or above, because their lower levels describe
+/// internals. openraft logs only errors: it warns at every heartbeat to a dead peer, which our own
+/// lines already cover.
 fn shown(level: Level) -> Targets {
     Targets::new()
         .with_default(level.max(Level::Warn).filter())

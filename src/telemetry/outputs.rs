@@ -27,7 +27,7 @@ pub struct LogFileError {
 }
 
 impl Outputs {
-    /// Writes to a file too; what is there stays. Removes old ones that are too many.
+    /// Also appends to a file, and removes rotated files beyond the limit.
     ///
     /// # Errors
     /// The file cannot be opened.
@@ -42,7 +42,7 @@ impl Outputs {
         })
     }
 
-    /// Writes to syslog too, as soon as somebody listens there.
+    /// Also writes to syslog, whenever a daemon is listening.
     pub fn with_syslog(self, facility: Facility) -> Self {
         Self {
             syslog: Some(Mutex::new(Syslog::new(facility))),
@@ -77,7 +77,7 @@ impl<'a> MakeWriter<'a> for Outputs {
 }
 
 impl Write for LineWriter<'_> {
-    /// One output that fails keeps the line from no other.
+    /// A failing output does not affect the others.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let printed = io::stdout().write_all(line);
         if let Some(file) = &self.outputs.file {

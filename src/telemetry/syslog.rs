@@ -1,7 +1,7 @@
 //! Lines for syslog, in the form of RFC 3164, over the socket of the machine.
 //!
-//! The time is left out, as the daemon knows it. Nothing waits for a daemon, and nothing is said
-//! if there is none: what is logged is on standard output too.
+//! The time is left out, as the daemon knows it. Sending never blocks, and a missing daemon is not
+//! reported, because the log also goes to standard output.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ const FACILITIES: [(&str, u8); 20] = [
     ("LOCAL7", 23),
 ];
 
-/// What syslog takes a program for.
+/// A syslog facility: the category that messages are filed under.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Facility {
     name: &'static str,
@@ -68,7 +68,7 @@ impl Facility {
     }
 }
 
-/// The way to the daemon.
+/// The connection to the syslog daemon.
 #[derive(Debug)]
 pub(super) struct Syslog {
     facility: Facility,
@@ -91,8 +91,8 @@ impl Syslog {
         }
     }
 
-    /// Sends a line; one that cannot be sent is tried once more over a new socket, as the daemon may
-    /// have been started anew.
+    /// Sends a line. On failure retries once on a new socket, because the daemon may have
+    /// restarted.
     pub(super) fn send(&mut self, level: Level, line: &[u8]) {
         let message = self.message(level, &String::from_utf8_lossy(line));
         for _attempt in 0..2 {
@@ -110,7 +110,7 @@ impl Syslog {
         }
     }
 
-    /// Time and level are in the line already, and syslog has its own: they are cut off.
+    /// Strips the time and level from a text line, because syslog adds its own.
     fn message(&self, level: Level, line: &str) -> String {
         let severity = match level {
             Level::Error => 3,

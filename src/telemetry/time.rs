@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 /// Seconds of a day; the Unix clock has no leap seconds.
 const DAY: u64 = 86_400;
 
-/// Digits behind the second.
+/// The number of fractional digits of the seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precision {
     /// Three, as in a text line.
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(rfc3339(1_735_787_045_678), "2025-01-02T03:04:05.678Z");
     }
 
-    /// Against a calendar that only knows how long months are.
+    /// Compares with a naive calendar that counts day by day.
     #[test]
     fn every_day_of_four_centuries_follows_the_one_before() {
         let is_leap = |year| year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
