@@ -1,5 +1,5 @@
-//! What is wrong with files, each in one line with its path and what to do. No error holds a byte of
-//! a key.
+//! Errors about TLS files, each one line with the path and a remedy. They never contain key
+//! material.
 
 use std::path::PathBuf;
 
@@ -14,10 +14,10 @@ pub enum TlsError {
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// The system's word.
+        /// The I/O error.
         why: String,
     },
-    /// It is larger than anything of its kind.
+    /// It exceeds the size limit.
     #[error("the {what} {} is larger than {max_bytes} bytes; see whether it is the right file", path.display())]
     Size {
         /// The setting.
@@ -27,7 +27,7 @@ pub enum TlsError {
         /// The bound.
         max_bytes: u64,
     },
-    /// It is not what it should be.
+    /// Its content is invalid.
     #[error("the {what} {} {why}", path.display())]
     Content {
         /// The setting.
@@ -37,7 +37,7 @@ pub enum TlsError {
         /// What is wrong and what to do.
         why: String,
     },
-    /// A setting without which the others mean nothing.
+    /// A required setting is missing.
     #[error("tls: {0}")]
     Missing(&'static str),
     /// A certificate or key could not be made.

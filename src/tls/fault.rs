@@ -1,47 +1,47 @@
 //! What keeps two agents from speaking TLS with each other, in words for an operator.
 //!
-//! Each side sees another end of it: the one that refuses knows why, the other one is told by an
-//! alert, which is one byte. What that byte can mean is spelt out.
+//! The side that rejects a connection knows the exact cause. The other side only receives a
+//! one-byte TLS alert, so its message lists what that alert can mean.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// The code of all of them, for the log and for refusals.
+/// The reason code of every TLS fault, in the log and in refusals.
 const CODE: &str = "tls-mismatch";
 
-/// Why a connection did not come about.
+/// Why a connection failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
-    /// We dialled in plain.
+    /// We connected in plaintext, but the other agent requires TLS.
     #[error(
         "it takes TLS only, and this agent dials in plain; set ca_file, cert_file, key_file and \
          verify_outgoing in the block tls here"
     )]
     WantsTls,
-    /// We dialled with TLS.
+    /// We connected with TLS, but the other agent supports only plaintext.
     #[error(
         "it speaks plain, and this agent dials with TLS; set ca_file, cert_file and key_file in the \
          block tls there"
     )]
     SpeaksPlain,
-    /// It called in plain.
+    /// The other agent connected in plaintext, but we require TLS.
     #[error(
         "it calls in plain, and verify_incoming takes TLS only here; set ca_file, cert_file, key_file \
          and verify_outgoing in the block tls there"
     )]
     CallsInPlain,
-    /// It called with TLS.
+    /// The other agent connected with TLS, but we have no certificate.
     #[error(
         "it calls with TLS, and this agent has no certificate to answer with; set cert_file and \
          key_file in the block tls here"
     )]
     CallsWithTls,
-    /// We do not take its certificate.
+    /// We rejected its certificate.
     #[error("its certificate is not taken: {0}")]
     Theirs(String),
-    /// It does not take ours.
+    /// It rejected our certificate.
     #[error("it does not take this agent's certificate: {0}")]
     Ours(String),
     /// It called as a server, with a certificate that is not a server's.
@@ -56,13 +56,13 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// What an error of a stream means, if TLS is what it is about.
+    /// The TLS fault behind an I/O error, if any.
     pub fn of_io(error: &io::Error) -> Option<Self> {
         let inner = error.get_ref()?;
         inner.downcast_ref::<Error>().map(Self::of)
     }
 
-    /// What a service's refusal means, if TLS is what it is about.
+    /// The TLS fault behind a service's refusal, if any.
     pub fn of_refusal(reason: &str) -> Option<Self> {
         let told = reason.strip_prefix(CODE)?.trim_start_matches(": ");
         Some(Self::Ours(told.to_owned()))
@@ -97,13 +97,13 @@ impl Fault {
     }
 }
 
-/// An alert is the other side's word.
+/// Explains an alert that the other side sent.
 fn of_alert(alert: AlertDescription) -> Fault {
     let told = match alert {
         AlertDescription::CertificateRequired => {
             "it wants one; set cert_file and key_file in the block tls here"
         }
-        // The second: of the same name, with another key.
+        // `DecryptError` means a CA with the same name but another key.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "another CA signed it than the one it trusts"
         }
@@ -165,7 +165,7 @@ fn names(presented: &[String]) -> String {
     shown.join(", ")
 }
 
-/// A name without the word of rustls for its kind, as in `DnsName("a.example")`.
+/// Strips rustls's wrapper from a name: `DnsName("a.example")` becomes `a.example`.
 fn bare(name: &str) -> &str {
     let inner = name.split_once('(').map_or(name, |(_kind, rest)| rest);
     inner.trim_end_matches(')').trim_matches('"')

@@ -1,4 +1,4 @@
-//! Reads certificates and keys of PEM files, bounded.
+//! Reads certificates and keys from PEM files, with a size limit.
 
 use std::fs;
 use std::io::{self, Read as _};
@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::TlsError;
 use crate::host::open_regular;
 
-/// The largest file that is read, in bytes. Chosen: a bundle of all public CAs is a quarter of it.
+/// The largest file that is read, in bytes. A bundle of all public CAs is a quarter of it.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The name of a setting, for messages.
@@ -37,7 +37,7 @@ pub(super) fn read(what: What, path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-/// A file that is not what it should be.
+/// The error for a file with invalid content.
 pub(super) fn content(what: What, path: &Path, why: impl Into<String>) -> TlsError {
     TlsError::Content {
         what,
@@ -65,7 +65,7 @@ pub(super) fn certificates(
     }
 }
 
-/// The files of a folder in the order of their names; of a file, itself.
+/// The files of a folder, sorted by name, or just `path` if it is not a folder.
 fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -97,7 +97,7 @@ pub(super) fn trusted(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsEr
     Ok(found)
 }
 
-/// The same as those whose signatures are trusted.
+/// The trusted certificates as a root store.
 pub(super) fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in trusted(path)? {
@@ -112,7 +112,7 @@ pub(super) fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// The key of a file. What is wrong is said without a byte of it.
+/// Reads a private key. Errors never quote the file's content.
 pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     const WHAT: What = "key_file";
     let text = read(WHAT, path)?;

@@ -1,7 +1,7 @@
-//! Makes a CA, and certificates that it signs (agent reference, 4.5).
+//! Creates a CA and certificates signed by it, for the `tls` command.
 //!
-//! Keys are ECDSA P-256, as Consul's are. A certificate that was made is checked against the CA
-//! before anybody gets it, as an agent would check it.
+//! Keys are ECDSA P-256, as Consul's are. A new certificate is verified against the CA, as an agent
+//! would verify it, before it is returned.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -18,10 +18,9 @@ use rustls::server::ParsedCertificate;
 
 use super::{TlsError, files};
 
-/// How far a certificate reaches back. Chosen: clocks of two machines differ by less.
+/// How far a certificate's validity is backdated, to allow for clock skew.
 const BACKDATED: Duration = Duration::from_mins(5);
-/// The longest life of a certificate, in days. Chosen: dates of certificates have four digits for
-/// the year.
+/// The longest validity, in days. Keeps the expiry year within the four digits that X.509 allows.
 const DAYS_MAX: u32 = 36_500;
 
 /// A certificate and its key, in PEM.
@@ -40,18 +39,18 @@ impl fmt::Debug for Made {
     }
 }
 
-/// What a CA is to be.
+/// The parameters of a new CA.
 #[derive(Debug, Clone)]
 pub struct Ca {
     /// Its name.
     pub common_name: String,
     /// How long it is valid, in days.
     pub days: u32,
-    /// Domains below which all its certificates have to be; none for any.
+    /// Name constraints: the domains that its certificates must be under. Empty allows any.
     pub domains: Vec<String>,
 }
 
-/// What a certificate is to be.
+/// The parameters of a new certificate.
 #[derive(Debug, Clone)]
 pub struct Wish {
     /// Its name, `server.<datacenter>.<domain>` for a server; `localhost` and 127.0.0.1 are added.

@@ -1,4 +1,4 @@
-//! What was made of the files: how this agent listens and how it dials.
+//! The rustls configurations built from the files, for incoming and outgoing connections.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,18 +22,18 @@ const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
 /// Certificate chain and key.
 type Own = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-/// What holds for new connections.
+/// The TLS configuration for new connections.
 #[derive(Default)]
 pub(super) struct Material {
-    /// How TLS is answered; none if it cannot be.
+    /// For incoming connections; `None` if this agent cannot accept TLS.
     pub(super) server: Option<Arc<ServerConfig>>,
-    /// Plain callers are turned away.
+    /// Plaintext callers are rejected.
     pub(super) is_strict: bool,
-    /// How TLS is dialled; none if connections are plain.
+    /// For outgoing connections; `None` if they are plaintext.
     pub(super) client: Option<Arc<ClientConfig>>,
     /// The name that a server's certificate is for.
     pub(super) server_name: Option<ServerName<'static>>,
-    /// Who calls as a server has to show that name.
+    /// A caller that acts as a server must present a certificate for `server_name`.
     pub(super) asks_callers_for_name: bool,
 }
 
@@ -102,7 +102,7 @@ impl Loader<'_> {
             let roots = self.roots("verify_incoming needs ca_file")?;
             let provider = Arc::clone(&self.provider);
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
-                // A list of CAs in each handshake tells a stranger more than he needs.
+                // Do not reveal the list of trusted CAs to unauthenticated callers.
                 .clear_root_hint_subjects()
                 .build()
                 .map_err(|error| self.unfit_roots(&error.to_string()))?;
@@ -154,7 +154,7 @@ impl Loader<'_> {
     }
 }
 
-/// What rustls says of certificate and key, with the file that is to blame.
+/// Converts a rustls error about a certificate or key to an error that names the file at fault.
 pub(super) fn unfit(error: &Error, cert: &Option<PathBuf>, key: &Option<PathBuf>) -> TlsError {
     let [cert, key] = [cert, key].map(|path| path.clone().unwrap_or_default());
     match error {

@@ -1,15 +1,14 @@
-//! TLS between agents and before the API: reads certificates and keys, holds what is in force, makes
-//! new ones. What a program needs that calls an API or a service is in [`Caller`].
+//! TLS between agents and for the API: loads, reloads and creates certificates and keys. [`Caller`]
+//! configures clients of an API or a service.
 //!
-//! Knows nothing of what is sent. Who dials and who listens is the rpc room's; which files and
-//! switches is the configuration's, whose words are Consul's (agent reference, 5.6). One provider of
-//! cryptography, ring (design, section 2).
+//! Connections are opened by `rpc`, and the settings, which have Consul's names, come from
+//! `config`. The only cryptography provider is ring.
 //!
-//! What a certificate has to say is a name, `server.<datacenter>.consul`, never an address: agents
-//! are found by address, and addresses change. That name is what makes a server a server.
+//! Certificates are checked for the name `server.<datacenter>.consul`, never for an address,
+//! because addresses change. That name authorizes an agent to act as a server.
 //!
-//! A session is never resumed: connections are few and live long, and what was proven under old
-//! certificates shall not hold under new ones.
+//! Sessions are never resumed: connections are few and long-lived, and a resumed session would skip
+//! verification against reloaded certificates.
 
 mod caller;
 mod error;
@@ -39,7 +38,7 @@ use arc_swap::ArcSwap;
 use material::Material;
 use trouble::Troubles;
 
-/// What is in force for the connections of an agent. Clones share it.
+/// An agent's current TLS configuration. Clones share it.
 #[derive(Clone)]
 pub struct Tls {
     material: Arc<ArcSwap<Material>>,
@@ -69,26 +68,26 @@ impl Tls {
         }
     }
 
-    /// Reads the files again; connections that stand go on, new ones go by what was read.
+    /// Reloads the files. Only new connections are affected.
     ///
     /// # Errors
-    /// As [`Tls::load`]; then what was in force stays.
+    /// As [`Tls::load`]. The previous configuration then stays in effect.
     pub fn reload(&self, settings: &Settings) -> Result<(), TlsError> {
         self.material.store(Arc::new(Material::load(settings)?));
         Ok(())
     }
 
-    /// Goes by what another one has read; connections that stand go on.
+    /// Adopts the configuration of `other`. Only new connections are affected.
     pub fn take(&self, other: &Self) {
         self.material.store(other.material.load_full());
     }
 
-    /// Says whether a caller that speaks TLS is answered with it.
+    /// Whether incoming TLS connections are accepted.
     pub fn takes_tls(&self) -> bool {
         self.material.load().server.is_some()
     }
 
-    /// Says whether a caller that speaks plain is turned away.
+    /// Whether incoming plaintext connections are rejected.
     pub fn takes_tls_only(&self) -> bool {
         self.material.load().is_strict
     }
@@ -98,17 +97,17 @@ impl Tls {
         self.material.load().client.is_some()
     }
 
-    /// Takes note that a connection did not come about, and says so in the log, not every time.
+    /// Records a failed connection and logs it, with a rate limit.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
         self.troubles.note(addr, is_caller, fault);
     }
 
-    /// Takes note that a request to an address was answered.
+    /// Clears the recorded fault for an address after a request to it succeeded.
     pub fn well(&self, addr: SocketAddr) {
         self.troubles.well(addr);
     }
 
-    /// What went wrong within a time, newest first.
+    /// The faults no older than `within`, newest first.
     pub fn troubles(&self, within: Duration) -> Vec<Trouble> {
         self.troubles.within(within)
     }

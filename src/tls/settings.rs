@@ -1,10 +1,10 @@
-//! Which files and switches hold for the connections between agents.
+//! The TLS settings for connections between agents.
 
 use std::path::PathBuf;
 
 use crate::types::Datacenter;
 
-/// The oldest version that is spoken. rustls has none older than these.
+/// The oldest version allowed. rustls has none older than these.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum MinVersion {
     /// TLS 1.2.
@@ -15,7 +15,7 @@ pub enum MinVersion {
 }
 
 impl MinVersion {
-    /// The word in files.
+    /// The spelling in configuration files.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::V12 => "TLSv1_2",
@@ -24,12 +24,12 @@ impl MinVersion {
     }
 }
 
-/// What `tls.internal_rpc` says, with `tls.defaults` where it says nothing.
+/// The settings of `tls.internal_rpc`, falling back to `tls.defaults`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Certificates of those whose signature is trusted.
+    /// The trusted CA certificates.
     pub ca_file: Option<PathBuf>,
-    /// This agent's certificate, and those between it and the CA.
+    /// This agent's certificate and any intermediates.
     pub cert_file: Option<PathBuf>,
     /// The key of the certificate.
     pub key_file: Option<PathBuf>,
@@ -39,13 +39,13 @@ pub struct Settings {
     pub verify_incoming: bool,
     /// Connections are dialled with TLS, and the listener has to show a certificate of the CA.
     pub verify_outgoing: bool,
-    /// What calls itself a server has to show a certificate for the name of a server.
+    /// An agent that acts as a server must present a certificate for `server_name`.
     pub verify_server_hostname: bool,
     /// The name of a server of this datacenter.
     pub server_name: String,
 }
 
-/// The name that a server's certificate is for, as Consul has it (agent reference, 5.6).
+/// The name that a server's certificate must be valid for, as in Consul.
 pub fn server_name(datacenter: &Datacenter) -> String {
     format!("server.{datacenter}.consul")
 }

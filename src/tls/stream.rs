@@ -1,5 +1,4 @@
-//! From a bare stream to one that is sealed, on both sides, and what is said to those who speak
-//! something else.
+//! Upgrades incoming and outgoing streams to TLS, and rejects plaintext callers with an alert.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,29 +19,27 @@ use crate::host::Stream;
 pub const TLS_FIRST_BYTE: u8 = 0x16;
 /// What an alert begins with (RFC 8446, 5.1).
 const ALERT_FIRST_BYTE: u8 = 0x15;
-/// A fatal alert, `handshake_failure`, as it is sent before any key is agreed upon: what a caller
-/// in plain is told.
+/// An unencrypted fatal `handshake_failure` alert, which is sent to plaintext callers.
 const ALERT: [u8; 7] = [ALERT_FIRST_BYTE, 3, 3, 0, 2, 2, 40];
-/// How long a refused side has to read why. Chosen: a few round trips around the earth.
+/// How long a rejected caller gets to read the reason: a few intercontinental round trips.
 const LINGER: Duration = Duration::from_secs(1);
-/// How much it may send meanwhile, in bytes. Chosen: more than a hello with any certificate.
+/// How many bytes it may send meanwhile: more than a handshake with any certificate.
 const LINGER_BYTES: u64 = 64 << 10;
 
-/// A connection that was accepted and is sealed.
+/// An accepted, encrypted connection.
 #[derive(Debug)]
 pub struct Accepted {
     /// What to read from and to write to.
     pub stream: Stream,
-    /// The caller may speak as a server: its certificate is one, or that is not asked for.
+    /// Whether the caller may act as a server: it has a server certificate, or none is required.
     pub may_be_server: bool,
 }
 
 impl Tls {
-    /// Seals a stream that was dialled, if connections are dialled with TLS. Sets no time limit.
+    /// Starts TLS on an outgoing stream, if configured. Sets no time limit.
     ///
     /// # Errors
-    /// Why it did not come about. What the listener has against this agent may only show with the
-    /// first read.
+    /// The handshake failed. A rejection of our certificate may only appear on the first read.
     pub async fn dial(&self, stream: Stream) -> Result<Stream, Fault> {
         let material = self.material.load_full();
         let (Some(config), Some(name)) = (&material.client, &material.server_name) else {
@@ -54,11 +51,11 @@ impl Tls {
         Ok(Box::new(sealed))
     }
 
-    /// Seals a stream that was accepted and whose first byte, [`TLS_FIRST_BYTE`], was read. Sets no
+    /// Starts TLS on an accepted stream whose first byte, [`TLS_FIRST_BYTE`], was read. Sets no
     /// time limit.
     ///
     /// # Errors
-    /// Why it did not come about. The caller was told, and read it, or had its time to.
+    /// The handshake failed. The caller has been sent the reason and given time to read it.
     pub async fn accept(&self, stream: Stream) -> Result<Accepted, Fault> {
         let material = self.material.load_full();
         let Some(config) = &material.server else {
@@ -91,7 +88,7 @@ impl Tls {
             .unwrap_or_default()
     }
 
-    /// Says whether a caller that speaks plain may speak as a server.
+    /// Whether a plaintext caller may act as a server.
     pub fn lets_plain_be_server(&self) -> bool {
         !self.material.load().asks_callers_for_name
     }
@@ -112,7 +109,7 @@ impl Material {
     }
 }
 
-/// Tells a caller in plain that it should have spoken TLS.
+/// Tells a plaintext caller that TLS is required.
 pub async fn alert(stream: &mut Stream) {
     if stream.write_all(&ALERT).await.is_ok() {
         linger(stream).await;
@@ -124,14 +121,14 @@ pub const fn is_alert(first: u8) -> bool {
     first == ALERT_FIRST_BYTE
 }
 
-/// Lets the other side read what it was told: a socket that is closed with bytes unread resets
-/// the connection, and the last word may be lost.
+/// Drains the stream before it is closed. Closing a socket with unread bytes resets the connection,
+/// and the other side could lose our last message.
 pub async fn linger(stream: &mut Stream) {
     let heard = async {
         stream.shutdown().await?;
         let mut rest = stream.take(LINGER_BYTES);
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
     };
-    // It is over either way.
+    // The connection is closed whatever the result.
     drop(timeout(LINGER, heard).await);
 }

@@ -1,4 +1,4 @@
-//! What went wrong of late, for the log and for whoever asks why.
+//! Recent TLS faults, for the log and for explaining why the agent is not ready.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,14 +8,14 @@ use tokio::time::Instant;
 
 use super::Fault;
 
-/// How many are remembered; the oldest makes room.
+/// How many faults are kept. The oldest is dropped first.
 const KEPT_MAX: usize = 64;
-/// How often one that goes on is a line in the log (demand study, P4).
+/// How often a continuing fault is logged.
 const TELL_INTERVAL: Duration = Duration::from_mins(1);
-/// How many are a line in the log within that time.
+/// How many different faults are logged per interval.
 const TOLD_MAX: usize = 16;
 
-/// A connection that did not come about.
+/// A connection that failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
     /// The other side: the address dialled, or the one it called from.
@@ -33,7 +33,7 @@ pub(super) struct Troubles {
     told: Mutex<Vec<Told>>,
 }
 
-/// Whose fault was a line in the log, whether it called, which fault, and when.
+/// A logged fault: the remote IP, whether the connection was incoming, the fault, and the time.
 type Told = (IpAddr, bool, Fault, Instant);
 
 impl Troubles {
@@ -62,7 +62,7 @@ impl Troubles {
         }
     }
 
-    /// The listener at an address is well.
+    /// Clears the fault of outgoing connections to this address.
     pub(super) fn well(&self, addr: SocketAddr) {
         lock(&self.kept).retain(|one| one.is_caller || one.addr != addr);
     }
@@ -86,7 +86,7 @@ impl Troubles {
     }
 }
 
-/// Callers come from another port each time.
+/// Incoming connections are compared by IP only, because their source port changes.
 fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
     let is_there = if is_caller {
         one.addr.ip() == addr.ip()
@@ -96,7 +96,7 @@ fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
     one.is_caller == is_caller && is_there
 }
 
-/// The locks are held for a look or a change only, never over an await.
+/// The locks are held for a lookup or an update only, never over an await.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,5 @@
-//! Which certificates of listeners are taken where names are not asked for: those of the CA,
-//! whatever their name (Consul's `verify_outgoing` without `verify_server_hostname`).
+//! Accepts any listener certificate signed by the CA, whatever its name (Consul's `verify_outgoing`
+//! without `verify_server_hostname`).
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Checks signature, time and use, and no name.
+/// Checks signature, validity period and key usage, but not the name.
 #[derive(Debug)]
 pub(super) struct ChainOnly {
     roots: Arc<RootCertStore>,
