@@ -1,4 +1,4 @@
-//! Files: created, locked, read within a bound, written whole.
+//! File operations: create, lock, read with a size limit, and write atomically.
 
 use std::fs::{DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read, Write};
@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use super::DataDirError;
 
-/// The largest file that is read or written here, in bytes: 1 MiB. Chosen: a founding ledger or
-/// ten thousand addresses are far smaller, and a wrong file must not fill the memory.
+/// The largest file that is read or written here, in bytes: 1 MiB. A bootstrap ledger or ten
+/// thousand addresses are far smaller, and a wrong file must not fill the memory.
 pub(super) const BYTES_MAX: usize = 1 << 20;
-/// The file whose lock is the directory's.
+/// The file used to lock the directory.
 const LOCK: &str = "lock";
-/// The directory holds secrets' neighbours and nothing for others.
+/// Owner only, because the directory holds sensitive data.
 const DIR_MODE: u32 = 0o700;
-/// As Consul's node-id (agent reference, 10.3).
+/// The same mode as Consul's `node-id` file.
 const FILE_MODE: u32 = 0o600;
 /// Any bit that lets somebody write.
 const WRITE_BITS: u32 = 0o222;
@@ -36,7 +36,7 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
                 });
             }
             Ok(_usable) => return Ok(()),
-            // Something in the way shows at the next ancestor.
+            // If a file blocks the path, a later iteration finds it.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -48,7 +48,7 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
     Ok(())
 }
 
-/// Creates the directory and those above it, and makes that last.
+/// Durably creates the directory and its missing parents.
 pub(super) fn create(dir: &Path) -> Result<(), DataDirError> {
     check(dir)?;
     let missing: Vec<&Path> = dir
@@ -69,7 +69,7 @@ pub(super) fn create(dir: &Path) -> Result<(), DataDirError> {
         .try_for_each(|above| sync_dir(here(above)))
 }
 
-/// The parent of a relative path of one part is empty, and means this directory.
+/// Maps the empty path, which is the parent of a one-component relative path, to `.`.
 fn here(path: &Path) -> &Path {
     if path.as_os_str().is_empty() {
         Path::new(".")
@@ -78,7 +78,7 @@ fn here(path: &Path) -> &Path {
     }
 }
 
-/// Takes the directory's lock, and writes into it who has it.
+/// Locks the directory and writes this process's id to the lock file.
 pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
     let path = dir.join(LOCK);
     let mut file = OpenOptions::new()
@@ -105,7 +105,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
     Ok(file)
 }
 
-/// Takes the lock of a directory that is there, and writes nothing; none if it has no lock file.
+/// Locks an existing directory without writing anything; `None` if it has no lock file.
 pub(super) fn lock_as_it_is(dir: &Path) -> Result<Option<File>, DataDirError> {
     if !dir.metadata().map_err(failed("look at", dir))?.is_dir() {
         return Err(DataDirError::NotADirectory {
@@ -129,7 +129,7 @@ pub(super) fn lock_as_it_is(dir: &Path) -> Result<Option<File>, DataDirError> {
     }
 }
 
-/// The process that a lock file names. It may be just about to write, so that none is named.
+/// The process id in a lock file. `None` if the holder has not written it yet.
 fn holder(file: &File) -> Option<u32> {
     let mut text = String::new();
     file.take(32).read_to_string(&mut text).ok()?;
@@ -173,14 +173,13 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     Ok(Some(bytes))
 }
 
-/// Writes a file whole: beside the old one, to the disk, in its place, and the change of place to
-/// the disk.
+/// Writes a file atomically and durably: temporary file, fsync, rename, fsync of the directory.
 pub(super) fn write(dir: &Path, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
     replace(dir, file, bytes, File::sync_all)?;
     sync_dir(dir)
 }
 
-/// As [`write()`], but it is the system's to say when the file is on the disk.
+/// Like [`write()`], but without fsync.
 pub(super) fn write_unsynced(dir: &Path, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
     replace(dir, file, bytes, |_| Ok(()))
 }
@@ -200,7 +199,7 @@ fn replace(
         .mode(FILE_MODE)
         .open(&beside)
         .map_err(failed("create", &beside))?;
-    // One that a crash left behind keeps the mode it had.
+    // A temporary file left by a crash would otherwise keep its old mode.
     new.set_permissions(Permissions::from_mode(FILE_MODE))
         .and_then(|()| new.write_all(bytes))
         .and_then(|()| sync(&new))
@@ -208,7 +207,7 @@ fn replace(
     std::fs::rename(&beside, &path).map_err(failed("replace", &path))
 }
 
-/// Removes a file, if it is there, and puts that on the disk.
+/// Durably removes a file, if it exists.
 pub(super) fn remove(dir: &Path, file: &str) -> Result<(), DataDirError> {
     let path = dir.join(file);
     match std::fs::remove_file(&path) {
@@ -225,7 +224,7 @@ fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
         .map_err(failed("sync directory", dir))
 }
 
-/// A refusal for want of permission says whose the directory must be.
+/// Maps a permission error to an error that says which user must own the directory.
 fn refused<'a>(
     dir: &'a Path,
     path: &'a Path,

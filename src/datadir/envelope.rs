@@ -1,8 +1,8 @@
 //! The form of a record on disk: format, checksum, value.
 //!
-//! One byte of format, 32 bytes of SHA-256 over the format and the value, as in every later format;
-//! the value in postcard.
-//! The checksum finds torn and rotten files; it does not authenticate.
+//! One byte of format version, 32 bytes of SHA-256 over version and value, then the value in
+//! postcard. Later formats must keep this header. The checksum detects torn and corrupt files; it
+//! does not authenticate.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ use super::disk::BYTES_MAX;
 /// The format that is written.
 const FORMAT: u8 = 1;
 
-/// Gives a value its form.
+/// Encodes a value as a record.
 pub(super) fn wrap<T: Serialize>(path: &Path, value: &T) -> Result<Vec<u8>, DataDirError> {
     let unwritable = |why| DataDirError::Unwritable {
         path: path.to_owned(),
@@ -43,7 +43,7 @@ pub(super) fn unwrap<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T
     let (claimed, value) = rest
         .split_at_checked(SHA256_OUTPUT_LEN)
         .ok_or_else(|| damaged("it is cut short"))?;
-    // The sum covers the format: a flipped bit in it is no later version.
+    // Verify the checksum first, so that a corrupt format byte is not mistaken for a newer version.
     if sum(*format, value).as_ref() != claimed {
         return Err(damaged("its checksum is wrong"));
     }

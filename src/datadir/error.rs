@@ -17,10 +17,10 @@ pub enum DataDirError {
     Locked {
         /// The directory.
         dir: PathBuf,
-        /// Who has it, as far as its lock file says.
+        /// The process that holds the lock, according to the lock file.
         pid: Option<u32>,
     },
-    /// The path is something else, or leads through something else.
+    /// The path, or one of its ancestors, is not a directory.
     #[error("data directory {}: {} is not a directory", dir.display(), path.display())]
     NotADirectory {
         /// The directory asked for.
@@ -48,7 +48,7 @@ pub enum DataDirError {
         operation: &'static str,
         /// To which file or directory.
         path: PathBuf,
-        /// The system's word.
+        /// The I/O error.
         source: io::Error,
     },
     /// A file holds something other than what was written.
@@ -97,7 +97,7 @@ pub enum DataDirError {
     },
 }
 
-/// What to do about a damaged file: some are there to be quicker or surer and can be missed.
+/// Advice for a damaged file. Some files are only caches or extra checks and can be removed.
 fn advice(path: &Path) -> &'static str {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("peers.record") => "remove it, and the agent finds the others by its sources alone",

@@ -6,8 +6,8 @@ use super::place::Place;
 use super::{DataDir, DataDirError, disk};
 
 impl DataDir {
-    /// The names and contents of the files of a folder; none if it is not there. What is no file, or is
-    /// too large, is passed over. Only a directory of the system keeps such files.
+    /// The names and contents of a folder's files, skipping oversized files and other kinds of
+    /// entry. Empty if the folder is missing or the storage is not a real directory.
     ///
     /// # Errors
     ///
@@ -42,8 +42,8 @@ impl DataDir {
         Ok(files)
     }
 
-    /// Writes a file of a folder whole. With `is_synced` it is on the disk once this returns; else it
-    /// outlasts the process, and maybe not the computer's fall.
+    /// Writes a file in a folder atomically. With `is_synced` it is durable on return; otherwise it
+    /// survives a process crash but perhaps not a power loss.
     ///
     /// # Errors
     ///

@@ -1,10 +1,8 @@
-//! The data directory: what an agent remembers from one life to the next.
+//! The data directory: what an agent keeps across restarts.
 //!
-//! Opens it for one process only, mints the ids that live in it, and keeps small records whole:
-//! a reader finds the old one or the new one, never half. Never repairs and never guesses; what
-//! is damaged is an error that names the file and says what to do. Rules: design, sections 4
-//! (identity), 5 (what a server remembers of a founding) and 8 (how a state file is written);
-//! agent reference, 10.3 (Consul's files).
+//! Locks the directory for one process, generates the ids stored in it, and replaces small records
+//! atomically. Never repairs or guesses: damage is an error that names the file and says what to
+//! do. See also [storage](crate::docs::storage).
 //!
 //! | file | holds |
 //! |---|---|
@@ -12,7 +10,7 @@
 //! | `node-id` | the node id as text, as Consul keeps it |
 //! | `raft-id` | the raft id as text, on servers |
 //! | `<name>.record` | one record, see [`DataDir::load`] |
-//! | `raft/` | the raft room's own |
+//! | `raft/` | the raft log and snapshots |
 //! | `services/`, `checks/` | what was registered over the API, see [`DataDir::files`] |
 //!
 //! All calls but [`DataDir::work`] block, and those that write wait for the disk.
@@ -42,13 +40,13 @@ use place::Place;
 const NODE_ID: &str = "node-id";
 /// File of the raft id.
 const RAFT_ID: &str = "raft-id";
-/// Folder of the raft room.
+/// Folder of the `raft` module.
 const RAFT: &str = "raft";
 /// Record of the last start.
 const GENERATION: &str = "generation";
 /// Record of the servers last known.
 const PEERS: &str = "peers";
-/// Record of whether the agent left after those were written.
+/// Record of whether the agent has left since the servers were recorded.
 const LEFT: &str = "left";
 
 /// A member, and where its gossip listened.
@@ -66,7 +64,8 @@ impl DataDir {
     ///
     /// # Errors
     ///
-    /// What [`DataDir::open`] would find, except a lock and what only a write shows.
+    /// The errors of [`DataDir::open`], except for a held lock and errors that only a write
+    /// reveals.
     pub fn check(dir: &Path) -> Result<(), DataDirError> {
         disk::check(dir)?;
         for id in [NODE_ID, RAFT_ID] {
@@ -123,14 +122,14 @@ impl DataDir {
         }
     }
 
-    /// What is kept in storage of another kind.
+    /// A data directory backed by a store, such as a simulated disk.
     pub fn on(store: Arc<dyn Store>) -> Self {
         Self {
             place: Arc::new(Place::Store(store)),
         }
     }
 
-    /// Where it is; none if it is no directory.
+    /// The path; `None` if this is not a real directory.
     pub fn path(&self) -> Option<&Path> {
         match &*self.place {
             Place::Disk { dir, .. } => Some(dir),
@@ -138,7 +137,7 @@ impl DataDir {
         }
     }
 
-    /// Where other rooms keep theirs.
+    /// The storage that other modules use for their own files.
     pub fn storage(&self) -> Storage {
         match &*self.place {
             Place::Disk { dir, .. } => Storage::Directory(dir.clone()),
@@ -147,10 +146,10 @@ impl DataDir {
         }
     }
 
-    /// Runs calls of this room where they may wait for the disk.
+    /// Runs blocking calls on this directory without blocking the runtime.
     ///
     /// # Panics
-    /// With the panic of the work.
+    /// If `work` panics.
     pub async fn work<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
@@ -159,8 +158,8 @@ impl DataDir {
         self.storage().work(move || work(&dir)).await
     }
 
-    /// The node id: the configured one, which is not written (as Consul does); else the one of
-    /// the file; else a new one, written before it is given.
+    /// Returns the configured node id without storing it, as Consul does. If none is configured,
+    /// returns the stored id, or generates and stores a new id.
     ///
     /// # Errors
     ///
@@ -177,8 +176,8 @@ impl DataDir {
         Ok(id)
     }
 
-    /// The raft id: the one of the file, else a new one, written before it is given. One id is
-    /// never used by two logs (raft study, hazard R4), so none is minted beside an old log.
+    /// Returns the stored raft id, or generates and stores a new id. An id and its log belong
+    /// together, so no id is generated if a log already exists.
     ///
     /// # Errors
     ///
@@ -201,7 +200,7 @@ impl DataDir {
         Ok(id)
     }
 
-    /// The raft id of the file, if there is one; mints none.
+    /// The stored raft id, if any. Never generates an id.
     ///
     /// # Errors
     ///
@@ -214,7 +213,7 @@ impl DataDir {
     }
 
     /// The generation of this start, in milliseconds since the Unix epoch: `now_ms`, or one more
-    /// than the last start's if the clock went back. Written before it is given.
+    /// than the last start's if the clock went back. It is stored before it is returned.
     ///
     /// # Errors
     ///
@@ -226,7 +225,7 @@ impl DataDir {
         Ok(generation)
     }
 
-    /// Who the servers last known are, and where; empty at the first start.
+    /// The ids and addresses of the last known servers; empty at the first start.
     ///
     /// # Errors
     ///
@@ -235,9 +234,9 @@ impl DataDir {
         Ok(self.load(PEERS)?.unwrap_or_default())
     }
 
-    /// Remembers the servers and their addresses, so that the next life finds them although every
-    /// source is silent. Does not touch the disk if they are the ones remembered. Who remembers
-    /// others is among them again, and has not left.
+    /// Stores the servers and their addresses, so that a restarted agent finds them even if no join
+    /// source answers. Skips the write if nothing changed. Also clears the record of a leave,
+    /// because the agent is a member again.
     ///
     /// # Errors
     ///
@@ -253,8 +252,8 @@ impl DataDir {
         self.store(LEFT, &false)
     }
 
-    /// Whom to go to at a start: those that are remembered, and nobody after a leave, unless
-    /// `rejoin_after_leave` is set in this life.
+    /// The servers to contact at startup: the stored ones, or none after a leave unless
+    /// `rejoin_after_leave` is set.
     ///
     /// # Errors
     ///
@@ -266,7 +265,7 @@ impl DataDir {
         self.peers()
     }
 
-    /// Whether the agent left, and has met nobody since.
+    /// Whether the agent left and has not rejoined since.
     fn has_left(&self) -> Result<bool, DataDirError> {
         Ok(self.load(LEFT)?.unwrap_or(false))
     }
@@ -294,12 +293,12 @@ impl DataDir {
         envelope::unwrap(&self.place.path_of(&file), &bytes).map(Some)
     }
 
-    /// Writes a record whole: once this returns it is on the disk, and a crash before leaves the
-    /// old one.
+    /// Writes a record atomically: once this returns it is on the disk, and a crash before leaves
+    /// the old one.
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Unwritable`] if the value has no form or is too large;
+    /// [`DataDirError::Unwritable`] if the value cannot be serialized or is too large;
     /// [`DataDirError::Io`], after which either the old record or the new one is there.
     pub fn store<T: Serialize>(&self, name: &str, value: &T) -> Result<(), DataDirError> {
         let file = record(name);
@@ -321,7 +320,7 @@ fn record(name: &str) -> String {
     format!("{name}.record")
 }
 
-/// Reads an id; white space around it is an editor's, and does no harm.
+/// Parses an id, ignoring surrounding whitespace that an editor may have added.
 fn parse_id<T: std::str::FromStr>(path: &Path, bytes: &[u8]) -> Result<T, DataDirError> {
     std::str::from_utf8(bytes)
         .ok()

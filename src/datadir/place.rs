@@ -1,5 +1,4 @@
-//! The three places where files of the data directory are: a directory, storage of another kind,
-//! and the memory of the process.
+//! The three backends of a data directory: a real directory, a store, and memory.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -18,10 +17,10 @@ pub(super) enum Place {
         /// Held, not used: the lock lives as long as the file is open. None if there was no
         /// file to lock and none may be made.
         _lock: Option<File>,
-        /// Two writes of one file would share a temporary file.
+        /// Serializes writes, because two writes of the same file would share a temporary file.
         writing: Mutex<()>,
     },
-    /// Not a directory.
+    /// A store, such as a simulated disk.
     Store(Arc<dyn Store>),
     /// File contents by name, for `-dev`.
     Memory(Mutex<HashMap<String, Vec<u8>>>),

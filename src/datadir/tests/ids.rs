@@ -1,4 +1,4 @@
-//! Ids, minted once and never beside an old log, and the generation, which never goes back.
+//! Ids are generated once and never for an existing log, and the generation never decreases.
 
 use super::*;
 

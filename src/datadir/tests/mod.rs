@@ -1,4 +1,4 @@
-//! Two lives of one directory, and directories that are not as they should be.
+//! Reopening a directory, and unusable directories.
 
 mod ids;
 mod records;

@@ -1,4 +1,4 @@
-//! Records: what the next life finds, what a crash leaves, and what is told of damage.
+//! Records after a restart, after a crash, and when damaged.
 
 use proptest::prelude::*;
 
