@@ -1,5 +1,5 @@
-//! How many file descriptors the process may hold, and what a port that takes connections does
-//! about that: a full table ends a server, because raft cannot open its next file then.
+//! The file descriptor limit, and each listener's share of it. Running out is fatal for a server,
+//! because raft cannot open its next file.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::time::Instant;
 use tracing::debug;
 
-/// Into how many parts the descriptors go. Chosen: a part for the API, one for other agents that
-/// call, and one for all that must never lack any: gossip, calls of our own, and the disk.
+/// The descriptors are split three ways: the API, incoming connections from other agents, and
+/// everything that must never run short (gossip, outgoing connections and files).
 const PARTS: u64 = 3;
 
-/// How long a port is silent after it told that the system refused a connection.
+/// The minimum time between two log lines about failed accepts on a port.
 const SILENCE: Duration = Duration::from_secs(10);
 
 /// Raises the soft limit to the hard one, as Go's runtime does: the soft one, mostly 1,024, is for
-/// programs that call `select`. What the system refuses leaves it as it is.
+/// programs that call `select`. On failure the limit stays as it is.
 pub fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -39,7 +39,7 @@ fn share(descriptors: Option<u64>) -> usize {
         .unwrap_or(usize::MAX)
 }
 
-/// Counts the connections that the system refused to a port, so that they are told seldom.
+/// Counts a port's failed accepts, to rate-limit their log lines.
 #[derive(Debug, Default)]
 pub struct Refused {
     told: Option<Instant>,
@@ -47,8 +47,8 @@ pub struct Refused {
 }
 
 impl Refused {
-    /// Counts one. Gives how many there were since it last gave a number: for the first one, and
-    /// then 10 s later at the earliest.
+    /// Counts a failure. If it is time to log (at the first failure, then at most every 10 s),
+    /// returns the number of failures since the last report.
     pub fn tell(&mut self) -> Option<u64> {
         self.count += 1;
         if self.told.is_some_and(|told| told.elapsed() < SILENCE) {

@@ -1,8 +1,8 @@
-//! The host: what an agent has of the computer it runs on, that is network, wall clock and disk.
+//! The agent's interface to its machine: network, wall clock and disk.
 //!
-//! A seam, and nothing more: [`Real`] hands every call to the system. An agent that is given another
-//! host runs as it is in a simulated network on a simulated disk; the package `quorate-simulation`
-//! does so. Time and chance are no part of it: timers are tokio's, whose clock a test can pause.
+//! [`Real`] passes every call to the operating system. With another implementation the same agent
+//! runs on a simulated network and disk, as in the package `quorate-simulation`. Timers and
+//! randomness are not part of it: timers are tokio's, whose clock a test can pause.
 
 mod descriptors;
 mod real;
@@ -30,27 +30,26 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// connect. Called in a tokio runtime.
     ///
     /// # Errors
-    /// The system's: the address is not this host's, or is in use.
+    /// The address is in use or does not belong to this host.
     fn listen(&self, addr: SocketAddr) -> io::Result<Box<dyn Listener>>;
 
     /// Opens a stream to an address; small writes go out at once. Sets no time limit.
     ///
     /// # Errors
-    /// The system's.
+    /// Any I/O error.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>>;
 
     /// Opens a port for datagrams at an address; port 0 takes a free one. Called in a tokio
     /// runtime.
     ///
     /// # Errors
-    /// The system's: the address is not this host's, or is in use.
+    /// The address is in use or does not belong to this host.
     fn datagrams(&self, addr: SocketAddr) -> io::Result<Arc<dyn Datagrams>>;
 
     /// Milliseconds since 1970, as the wall clock shows them. It may be wrong, and go back.
     fn now_ms(&self) -> u64;
 
-    /// Where agents of this host keep what outlives them; `None`: in the directory that their
-    /// configuration names.
+    /// The persistent storage of agents on this host; `None` to use the configured data directory.
     fn store(&self) -> Option<Arc<dyn Store>>;
 }
 
@@ -59,10 +58,11 @@ pub trait Listener: fmt::Debug + Send + Sync {
     /// Where it listens, with the real port.
     fn addr(&self) -> SocketAddr;
 
-    /// The next stream, and whose it is; small writes to it go out at once.
+    /// Accepts the next stream and returns it with the remote address. Small writes are sent at
+    /// once.
     ///
     /// # Errors
-    /// The system's; mostly a want of file descriptors, which passes.
+    /// Any I/O error, usually a temporary lack of file descriptors.
     ///
     /// # Cancel safety
     /// Safe.
@@ -77,13 +77,13 @@ pub trait Datagrams: fmt::Debug + Send + Sync {
     /// Hands a datagram to the system without waiting.
     ///
     /// # Errors
-    /// The system's; `WouldBlock` if its queue is full. The datagram is lost then.
+    /// Any I/O error; `WouldBlock` if the send queue is full. The datagram is lost then.
     fn send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()>;
 
     /// The next datagram: its length, cut to the buffer, and its sender.
     ///
     /// # Errors
-    /// The system's.
+    /// Any I/O error.
     ///
     /// # Cancel safety
     /// Safe.
@@ -96,7 +96,7 @@ pub trait Datagrams: fmt::Debug + Send + Sync {
 /// A stream between two agents.
 pub type Stream = Box<dyn Duplex>;
 
-/// Bytes both ways.
+/// A bidirectional byte stream.
 pub trait Duplex: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin> Duplex for T {}

@@ -1,4 +1,4 @@
-//! The computer itself.
+//! The host implementation that uses the operating system.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use super::{Datagrams, Host, Listener, Store, Stream};
 /// Connections that may wait to be accepted; what tokio asks for by default.
 const BACKLOG: u32 = 1024;
 
-/// The computer itself.
+/// The real machine: every call goes to the operating system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Real;
 
@@ -24,7 +24,7 @@ impl Host for Real {
             SocketAddr::V4(_) => TcpSocket::new_v4(),
             SocketAddr::V6(_) => TcpSocket::new_v6(),
         }?;
-        // A port whose last owner has just ended is free; one that is listened on is not.
+        // Allow rebinding right after a restart. A port with an active listener is still refused.
         socket.set_reuseaddr(true)?;
         socket.bind(addr)?;
         let socket = socket.listen(BACKLOG)?;
@@ -88,8 +88,8 @@ impl Listener for Listening {
 
 #[derive(Debug)]
 struct Port {
-    /// Sends without tokio, which would hold back the first datagrams until it has heard from
-    /// the system that there is room.
+    /// Sends bypass tokio, which would hold back the first datagrams until the socket is reported
+    /// writable.
     sending: std::net::UdpSocket,
     receiving: UdpSocket,
     addr: SocketAddr,

@@ -1,4 +1,4 @@
-//! Opens files that somebody else may have put in the place of a file.
+//! Safely opens a path that may turn out not to be a regular file.
 
 use std::fs::File;
 use std::io;
@@ -6,11 +6,11 @@ use std::path::Path;
 
 use rustix::fs::{Mode, OFlags, open};
 
-/// Opens a regular file to be read. Anything else is refused and not waited for: a FIFO without a
-/// writer would hold whoever opens it for ever.
+/// Opens a regular file for reading. Anything else is refused without blocking: a FIFO without a
+/// writer would block a normal open forever.
 ///
 /// # Errors
-/// The system's, or that it is no regular file.
+/// An I/O error, or the path is not a regular file.
 pub fn open_regular(path: &Path) -> io::Result<File> {
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = File::from(open(path, flags, Mode::empty())?);

@@ -1,4 +1,4 @@
-//! Where an agent keeps what outlives it, if it is kept at all.
+//! An agent's persistent storage.
 
 use std::fmt;
 use std::io;
@@ -7,61 +7,60 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-/// Small files that are written whole, and one journal that grows at its end.
+/// Small files that are replaced atomically, and one append-only journal.
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A file's content; `None` if there is none.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk error.
     fn read(&self, file: &str) -> io::Result<Option<Vec<u8>>>;
 
-    /// Writes a file whole: it lasts when this returns.
+    /// Replaces a file atomically and durably.
     ///
     /// # Errors
-    /// The disk's; the old content is there then.
+    /// A disk error, which leaves the old content in place.
     fn write(&self, file: &str, bytes: &[u8]) -> io::Result<()>;
 
-    /// Removes a file, if it is there; that lasts when this returns.
+    /// Durably removes a file, if it exists.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk error.
     fn remove(&self, file: &str) -> io::Result<()>;
 
-    /// Adds an entry to the journal. It lasts only once a later [`Store::sync`] is done.
+    /// Adds an entry to the journal. It is durable only once a later [`Store::sync`] is done.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk error.
     fn append(&self, entry: Vec<u8>) -> io::Result<()>;
 
-    /// Done when every entry that was added before the call lasts.
+    /// Completes when every entry appended before the call is durable.
     ///
     /// # Errors
-    /// The disk's: what is on it is not known then.
+    /// A disk error, after which the contents of the disk are unknown.
     fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
 
     /// The journal from its beginning.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk error.
     fn journal(&self) -> io::Result<Vec<Vec<u8>>>;
 
-    /// Removes the journal and every file of a folder, so each whose name begins with the folder's
-    /// and a slash; that lasts when this returns.
+    /// Durably removes the journal and every file whose name starts with `folder` and a slash.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk error.
     fn clear(&self, folder: &str) -> io::Result<()>;
 
-    /// How long the disk takes before it does what waits for it.
+    /// Waits for the disk's latency. Awaited before each piece of blocking work.
     fn delay(&self) -> BoxFuture<'static, ()>;
 }
 
-/// Where an agent keeps what outlives it.
+/// Where an agent keeps its persistent data.
 #[derive(Debug, Clone)]
 pub enum Storage {
-    /// Files of the system, in a directory.
+    /// A directory in the file system.
     Directory(PathBuf),
-    /// Something else, as a simulated disk.
+    /// A store, such as a simulated disk.
     Store(Arc<dyn Store>),
     /// Nowhere: it is gone with the process, as with `-dev`.
     Nowhere,
@@ -75,10 +74,10 @@ impl From<Option<PathBuf>> for Storage {
 }
 
 impl Storage {
-    /// Runs work that waits for the disk or takes long, beside the runtime where that is needed.
+    /// Runs blocking or slow work: on a blocking thread, or for a store inline after its delay.
     ///
     /// # Panics
-    /// With the panic of the work.
+    /// If `work` panics.
     pub async fn work<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match self {
             Self::Directory(_) | Self::Nowhere => match tokio::task::spawn_blocking(work).await {
