@@ -1,13 +1,13 @@
-//! The answers: what a server says when another one asks about a founding.
+//! How a server answers the bootstrap messages of other servers.
 //!
-//! Rules 7 to 9 of the design, section 5, from the side of the one who is asked. An answer may
-//! bind: then the ledger that binds comes with it, and goes to disk first.
+//! Implements the receiver's side of [rules 7 to 9](crate::docs::one_cluster). An answer that
+//! commits the server to something comes with a new ledger, which must be written to disk first.
 
 use super::{
     Answer, Ballot, Expectation, Fate, Ledger, Message, No, Proposal, Raft, Says, Seat, View,
 };
 
-/// What a message comes to. The driver writes the ledger, synced, **before** the answer leaves.
+/// The result of handling a message. The driver syncs the ledger **before** it sends the answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Step {
     /// The next ledger, if it changes.
@@ -39,7 +39,7 @@ pub fn answer(view: &View, message: &Message) -> Step {
     Step { write, answer }
 }
 
-/// Rule 7: promises at most one founding at a time, and says no with a reason.
+/// Rule 7: promises at most one proposal at a time, or declines with a reason.
 fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
     let cluster = proposal.cluster;
     let yes = Says::Yes {
@@ -74,7 +74,7 @@ fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     seat_obstacle(view, proposal).or_else(|| own_obstacle(view, proposal))
 }
 
-/// Why the ledger does not allow it.
+/// Why the ledger forbids a promise, if it does.
 fn seat_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     match view.ledger.seat() {
         Seat::Blank => None,
@@ -91,7 +91,7 @@ fn seat_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     }
 }
 
-/// Why this server does not want it.
+/// Why this server's knowledge or configuration forbids a promise, if it does.
 fn own_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     let own = &view.own.server;
     if let Some(cluster) = view.clusters().into_keys().next() {
@@ -119,8 +119,9 @@ fn own_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     (!view.ledger.has_room(proposal.ballot.proposer, true)).then_some(No::Full)
 }
 
-/// Says whether gossip knows the proposer, by this disk. A promise to anybody else could bind this
-/// server to somebody who is not there; the proposer comes again when gossip has told of it.
+/// Whether gossip knows the proposer with this raft id. Otherwise a promise could bind this server
+/// to a proposer that does not exist. A real proposer retries, and succeeds once gossip has caught
+/// up.
 fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
     proposal
         .proposer()
@@ -128,8 +129,8 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
         .is_some_and(|(proposer, peer)| peer.server.raft_id == proposer.raft_id)
 }
 
-/// Rule 9: what this server knows of a proposal. A member that is not bound to it makes sure that
-/// it never will be, which ends the proposal: without its promise nothing was founded.
+/// Rule 9: reports what this server knows about a proposal. A proposed member that has not promised
+/// records that it never will. That ends the proposal, which needs every member's promise.
 fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     let ledger = &view.ledger;
     match ledger.seat() {
@@ -147,7 +148,7 @@ fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
         }
         _ if ledger.is_over(proposal.ballot) => (None, Fate::Dead),
         _ if !may_renounce(view, proposal) => (None, Fate::Unbound),
-        // Its seat is final: it never promised this, and never will.
+        // This server is permanently in another cluster, so it will never promise this proposal.
         Seat::Member(_) => (None, Fate::Dead),
         _ if !ledger.has_room(proposal.ballot.proposer, knows_proposer(view, proposal)) => {
             (None, Fate::Unbound)
@@ -156,8 +157,8 @@ fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     }
 }
 
-/// Says whether the word of this server ends a proposal: that of a member does, if it knows what
-/// it promised, and never against what raft has committed here.
+/// Whether this server may declare a proposal dead. It must be a member other than the proposer,
+/// must still have its ledger, and its raft must not have committed a bootstrap.
 fn may_renounce(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
     let has_founded =
@@ -169,7 +170,8 @@ fn may_renounce(view: &View, proposal: &Proposal) -> bool {
         && !has_founded
 }
 
-/// Rules 8 and 9: lets go of what is over, unless raft knows better.
+/// Rules 8 and 9: releases this server from a proposal that has ended, unless raft has committed
+/// it.
 fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     let bound = view.ledger.bound()?;
     let is_concerned =

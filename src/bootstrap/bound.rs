@@ -1,20 +1,20 @@
-//! Rule 9: what a server does while a founding binds it, so that no promise blocks for ever.
+//! Rule 9: how a server that is bound to a proposal resolves it, so that no promise blocks forever.
 //!
-//! The argument, in the order of the code. A founding commits only if a quorum of its members let
-//! raft speak for it. A member that refused does not, before it has committed. So once as many have
-//! refused as leave no quorum, it is dead, whoever comes back later. On the other hand, once a
-//! quorum of members has let raft speak, that many refusals can never come together, and those who
-//! refused may give in. One member that is not bound and never will be is enough to end a founding
-//! outright: without its promise there was none.
+//! A proposal commits only if a quorum of its members admit its raft messages. A member that has
+//! refused it admits none until it has committed. So once the refusals leave no quorum (two of
+//! three members, for example), the proposal is dead, whichever servers return later. Conversely,
+//! once a quorum has admitted raft messages, there can never be enough refusals, and members may
+//! withdraw theirs. A single member that has not promised and never will also ends the proposal,
+//! because raft is initialised only after every member's promise.
 
 use crate::types::{NodeName, RaftId};
 
 use super::{Change, Decision, Fate, Proposal, Question, Raft, Seat, View, Waiting};
 
-/// A way out of a founding, if it is open.
+/// One way to resolve a proposal; `None` if it does not apply.
 type Rule = fn(&Case<'_>) -> Option<Decision>;
 
-/// Decides for a server that is bound, and for no other.
+/// Decides for a server that is bound to a proposal; `None` for any other server.
 pub(super) fn decide(view: &View) -> Option<Decision> {
     let (proposal, is_promise, has_refused) = match view.ledger.seat() {
         Seat::Promised { proposal, refused } => (proposal, true, *refused),
@@ -35,16 +35,16 @@ pub(super) fn decide(view: &View) -> Option<Decision> {
     Some(decision.unwrap_or_else(|| case.wait()))
 }
 
-/// One founding that binds this server.
+/// The proposal that this server is bound to.
 struct Case<'a> {
     view: &'a View,
     proposal: &'a Proposal,
-    /// Bound by a promise; else raft has been let in.
+    /// True if the server has only promised; false once it has admitted raft messages.
     is_promise: bool,
     has_refused: bool,
 }
 
-/// Raft has committed here: the founding is done.
+/// Raft has committed on this server, so the bootstrap is complete.
 fn committed(case: &Case<'_>) -> Option<Decision> {
     let cluster = case.proposal.cluster;
     (!case.is_promise && case.view.own.raft == Raft::Committed).then(|| Decision::Write {
@@ -53,7 +53,7 @@ fn committed(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Somebody knows that it is dead, or refusals leave no quorum.
+/// Releases the proposal if a member reports it dead, or the refusals leave no quorum.
 fn dead(case: &Case<'_>) -> Option<Decision> {
     let refusals = case.count(Fate::Refused) + usize::from(case.has_refused);
     let is_dead = case.count(Fate::Dead) > 0 || refusals >= case.proposal.blocking();
@@ -63,8 +63,8 @@ fn dead(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// It has committed, or a quorum of members has let raft speak, the proposer among them if any
-/// has: the refusal stands in nobody's way but one's own.
+/// Withdraws this server's refusal once the proposal has committed or a quorum of members has
+/// admitted raft messages. From then on the refusal would only keep this server out.
 fn lift(case: &Case<'_>) -> Option<Decision> {
     if !case.has_refused {
         return None;
@@ -77,13 +77,13 @@ fn lift(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// The promise was kept without this server: it is adopted like any late one.
+/// The proposal committed without this server, which now joins like any late server.
 fn join(case: &Case<'_>) -> Option<Decision> {
     (case.is_promise && case.has_committed()).then_some(Decision::Join(case.proposal.cluster))
 }
 
-/// Asks the members, but not before the founding is overdue: the question ends a founding if it
-/// reaches a member before the proposer does.
+/// Asks the members about the proposal, but only once it is overdue: the question ends the proposal
+/// if it reaches a member before the proposer's `Prepare` does.
 fn ask(case: &Case<'_>) -> Option<Decision> {
     if !case.view.is_overdue {
         return Some(Decision::Wait(in_progress(case.proposal)));
@@ -99,8 +99,8 @@ fn ask(case: &Case<'_>) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// A member that has not let raft speak gives up a proposer that is silent, unless another member
-/// has let raft speak: that one can carry the founding on.
+/// A member that has only promised refuses the proposal if the proposer is silent, unless another
+/// member has admitted raft messages and so can complete the bootstrap.
 fn refuse(case: &Case<'_>) -> Option<Decision> {
     let is_member = case.proposal.has(case.own());
     let may = case.is_promise && is_member && !case.has_refused && case.founding() == 0;
@@ -115,7 +115,7 @@ impl Case<'_> {
         self.view.own.server.raft_id
     }
 
-    /// The other members with what they said: nothing while not asked, `Some(None)` if silent.
+    /// The other members and their answers: `None` if not asked yet, `Some(None)` if silent.
     fn others(&self) -> impl Iterator<Item = (&super::Server, Option<Option<Fate>>)> {
         self.proposal
             .others(self.own())
@@ -128,7 +128,7 @@ impl Case<'_> {
             .count()
     }
 
-    /// How many other members have let raft speak, the proposer included as soon as one has.
+    /// How many other members have started raft for the proposal. If any has, so has the proposer.
     fn founding(&self) -> usize {
         let proposer = self.proposal.ballot.proposer;
         let told = self
@@ -146,7 +146,7 @@ impl Case<'_> {
         self.count(Fate::Committed) > 0 || self.view.clusters().contains_key(&self.proposal.cluster)
     }
 
-    /// The proposer was asked and cannot tell: silent, another disk, or without its ledger.
+    /// Whether the proposer was asked and did not answer, was wiped, or has lost its ledger.
     fn is_proposer_silent(&self) -> bool {
         let proposer = self.proposal.ballot.proposer;
         matches!(

@@ -1,9 +1,9 @@
-//! The decision: what a server does next about founding, by all it knows.
+//! Decides a server's next bootstrap step from everything it knows.
 //!
-//! A list of rules in order; the first that has an answer wins. A function of the facts, without
-//! history, so it may be called at any time and twice with no harm. The rules are those of the
-//! design, section 5. Rules 2 to 5 all say wait, so their order is safe in any way; here the most
-//! telling reason comes first. Rule 9 lives in `bound`.
+//! The [rules](crate::docs::one_cluster) are tried in order, and the first that applies wins. The
+//! decision depends only on the view, so it can be made at any time and repeatedly. Rules 2 to 5
+//! all mean "wait", so any order of them is safe; the most informative reason comes first. Rule 9
+//! is in `bound`.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::{
     Contact, Expectation, Ledger, Proposal, Raft, Seat, Server, Standing, View, Waiting, bound,
 };
 
-/// What to do next. The driver must know every one of them.
+/// What to do next. The driver must handle every variant.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Decision {
     /// Write this ledger, synced; then decide anew.
@@ -23,16 +23,16 @@ pub enum Decision {
         /// What it records.
         change: Change,
     },
-    /// Wipe the raft state of this dead founding, then write [`Ledger::wiped`].
+    /// Wipe the raft state of this dead proposal, then write [`Ledger::wiped`].
     Wipe(ClusterId),
-    /// Call raft's `initialize` with exactly these members (rule 8). The ledger already says so;
-    /// after a crash between the two the decision comes again.
+    /// Call raft's `initialize` with exactly these members (rule 8). The ledger already records
+    /// this, so the decision is repeated after a crash.
     Initialize(Proposal),
-    /// Ask these servers, and come back with what they say.
+    /// Ask these servers, then decide again with their answers.
     Ask(Vec<Question>),
     /// Mint a cluster id and begin a [`Tally`](super::Tally) with this draft (rule 6).
     Propose(Draft),
-    /// Found nothing: wait to be adopted by this cluster (rule 1).
+    /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1).
     Join(ClusterId),
     /// Serve: this server is in this cluster, which has committed.
     Serve(ClusterId),
@@ -45,23 +45,22 @@ pub enum Decision {
 pub enum Change {
     /// Another server is in this cluster (rule 1).
     Heard(ClusterId),
-    /// This cluster has committed its founding.
+    /// This cluster has committed its first entry.
     Committed(ClusterId),
-    /// The proposer of this cluster is silent: it is given up, so far as this member is concerned
-    /// (rule 9).
+    /// This member refuses the proposal, because its proposer is silent (rule 9).
     Refused(ClusterId),
-    /// The founding of this cluster cannot fail any more: the refusal is lifted (rule 9).
+    /// Refusals can no longer end the proposal, so this member withdraws its own (rule 9).
     Lifted(ClusterId),
-    /// The founding of this cluster is dead (rule 9).
+    /// The proposal for this cluster can never commit (rule 9).
     Released(ClusterId),
 }
 
 /// A question for one server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Question {
-    /// Whom to ask.
+    /// The server to ask.
     pub to: Server,
-    /// The proposal to ask about, or nothing to ask where the server stands.
+    /// The proposal to ask about, or `None` to ask for the server's bootstrap state.
     pub about: Option<Proposal>,
 }
 
@@ -77,7 +76,7 @@ pub struct Draft {
 /// A rule: its decision, if it has one.
 type Rule = fn(&View) -> Option<Decision>;
 
-/// Decides.
+/// Returns the next step for a server with this view.
 pub fn decide(view: &View) -> Decision {
     let rules: [Rule; 13] = [
         lost,
@@ -100,14 +99,15 @@ pub fn decide(view: &View) -> Decision {
         .unwrap_or_else(|| propose(view))
 }
 
-/// Raft data without a ledger founds nothing (invariant I3; hazard R5 of the raft study).
+/// A server with raft data but no ledger may already be in a cluster, so it never bootstraps.
 fn lost(view: &View) -> Option<Decision> {
     view.is_lost()
         .then_some(Decision::Wait(Waiting::LedgerLost))
 }
 
-/// Rule 1: that a cluster exists is remembered on disk, once a member of it has said so. The word
-/// of another counts while it is given, but is not remembered: else it could never be taken back.
+/// Rule 1: records on disk that a cluster exists, once one of its members has said so. A
+/// second-hand report counts only while it is being made; if it were recorded, it could never be
+/// withdrawn.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -119,7 +119,7 @@ fn remember(view: &View) -> Option<Decision> {
         })
 }
 
-/// Rules 8 and 9: what was begun is finished first.
+/// Rules 8 and 9: first finishes the step that the ledger records as begun.
 fn seated(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
@@ -133,7 +133,7 @@ fn seated(view: &View) -> Option<Decision> {
     }
 }
 
-/// Rule 1: where a cluster is, none is founded; where two are, none is joined (section 4).
+/// Rule 1: if one cluster is known, join it. If several are known, join none.
 fn join(view: &View) -> Option<Decision> {
     let clusters: Vec<ClusterId> = view.clusters().into_keys().collect();
     match clusters.as_slice() {
@@ -143,13 +143,14 @@ fn join(view: &View) -> Option<Decision> {
     }
 }
 
-/// Rule 3: a server without a number begins no founding. Those that have one take it along.
+/// Rule 3: a server without `bootstrap_expect` or `-bootstrap` never proposes, but another server
+/// may include it as a member.
 fn not_asked(view: &View) -> Option<Decision> {
     let is_told = view.own.expectation.is_told();
     (!is_told).then_some(Decision::Wait(Waiting::NotAsked))
 }
 
-/// Invariant I4: every server speaks for itself.
+/// Asks each live server directly, because a server counts as blank only if it says so itself.
 fn ask(view: &View) -> Option<Decision> {
     let unasked: Vec<Question> = view
         .alive()
@@ -162,8 +163,8 @@ fn ask(view: &View) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// Rule 3: servers that disagree found nothing. A server with `-bootstrap` disagrees with every
-/// number, as in Consul (agent reference, 2.3 step 3c); itself it asks nobody (rule 10).
+/// Rule 3: waits while servers have different `bootstrap_expect` values. As in Consul, a peer with
+/// `-bootstrap` conflicts with every value. That peer itself skips this check (rule 10).
 fn mismatch(view: &View) -> Option<Decision> {
     let own = view.own.expectation;
     if own == Expectation::Alone {
@@ -203,7 +204,7 @@ fn in_progress(view: &View) -> Option<Decision> {
     })
 }
 
-/// Rule 2: founds with as many blank servers as are expected, and no fewer.
+/// Rule 2: waits until there are at least `bootstrap_expect` blank servers.
 fn too_few(view: &View) -> Option<Decision> {
     let Expectation::Servers(expect) = view.own.expectation else {
         return None;
@@ -213,8 +214,8 @@ fn too_few(view: &View) -> Option<Decision> {
     (!is_enough).then_some(Decision::Wait(Waiting::Servers { here, expect }))
 }
 
-/// Rule 5: the blank servers here are more than half of all that could be servers; with
-/// `strict`, every one of them is here.
+/// Rule 5: waits until the blank servers are more than half of all servers that may exist, or with
+/// `strict` all of them.
 fn unheard(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
@@ -232,7 +233,8 @@ fn unheard(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Rule 6: of those that were told a number the smallest node id proposes; the others wait for it.
+/// Rule 6: among the servers with `bootstrap_expect`, the smallest node id proposes and the others
+/// wait.
 fn stand_by(view: &View) -> Option<Decision> {
     let proposer = told_alike(view).into_iter().next()?;
     (proposer != &view.own.server).then(|| {
@@ -243,7 +245,8 @@ fn stand_by(view: &View) -> Option<Decision> {
 }
 
 /// Rule 6, and rule 10 for `-bootstrap`: the members are the expected number of servers with the
-/// smallest node ids, equal on every server that holds equal facts. All blank servers are asked.
+/// smallest node ids, so servers with the same view choose the same members. All blank servers are
+/// asked.
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
         Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),
@@ -261,9 +264,8 @@ fn propose(view: &View) -> Decision {
     Decision::Propose(Draft { members, ask })
 }
 
-/// The blank servers that can be members, this one included: first those that were told the same as
-/// this one, then those that were told nothing and are taken along, as at Consul. Each in ascending
-/// order of node id.
+/// The blank servers that can be members, including this server: first those with the same
+/// `bootstrap_expect`, then, as in Consul, those without it. Each group is sorted by node id.
 fn founders(view: &View) -> impl Iterator<Item = &Server> {
     let untold: BTreeSet<&Server> = view
         .blank()
@@ -273,7 +275,7 @@ fn founders(view: &View) -> impl Iterator<Item = &Server> {
     told_alike(view).into_iter().chain(untold)
 }
 
-/// The blank servers that were told the same as this one, this one included.
+/// The blank servers with the same bootstrap setting as this server, including itself.
 fn told_alike(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()

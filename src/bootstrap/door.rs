@@ -1,7 +1,8 @@
-//! The door of raft: whether a raft message of some cluster may reach this server's raft.
+//! Admission of raft messages: whether a message from a given cluster may reach this server's raft.
 //!
-//! Rules 8 and 9 and section 4 of the design; hazards R1 and R2 of the raft study are what happens
-//! without a door. The receiver's raft id is checked by the raft room, not here.
+//! Implements [rules 8 and 9](crate::docs::one_cluster). Raft itself follows any leader with a high
+//! enough term, so without this check the logs of two clusters could mix. The `raft` module checks
+//! the receiver's raft id.
 
 use crate::types::{ClusterId, RaftId};
 
@@ -19,41 +20,42 @@ pub struct Speech {
 /// What becomes of a raft message.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Admission {
-    /// Raft may hear it.
+    /// Deliver it.
     Open,
-    /// Write this ledger, synced; then raft may hear it.
+    /// Write and sync this ledger, then deliver it.
     Adopt(Ledger),
-    /// Raft must not hear it.
+    /// Reject it.
     Shut(Shut),
 }
 
-/// Why raft must not hear a message.
+/// Why a raft message is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Shut {
     /// This server is in another cluster.
     #[error("this server is in cluster {0}")]
     OtherCluster(ClusterId),
-    /// This server knows of another cluster, too, and joins neither (section 4).
+    /// This server also knows of another cluster, and joins neither.
     #[error("this server knows of cluster {0}, too")]
     Ambiguous(ClusterId),
-    /// A founding binds this server, and this message is not part of it.
+    /// This server is bound to a proposal that the message is not part of.
     #[error("this server is bound to the founding of {0}")]
     Bound(ClusterId),
-    /// This member gave the founding up (rule 9).
+    /// This member has refused the proposal (rule 9).
     #[error("this server refused the founding of {0}")]
     Refused(ClusterId),
-    /// This server did not promise this founding as a member, and no commit of it is known.
+    /// This server has not promised the proposal as a member, and it is not known to have
+    /// committed.
     #[error("this server is no member of the founding of {0}")]
     NotMember(ClusterId),
-    /// The raft data here belongs to a cluster that no record names.
+    /// This server has raft data, but no ledger that says which cluster it belongs to.
     #[error("this server has raft data but no record of its cluster")]
     LedgerLost,
 }
 
 /// Decides about a raft message.
 ///
-/// A member that promised lets raft speak (rule 8), one that refused only after a commit (rule 9);
-/// a witness, like a blank server, enters when all is done.
+/// A member that promised admits the proposal's messages (rule 8). A member that refused (rule 9),
+/// a witness and a blank server admit them only after the cluster has committed.
 pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,
@@ -87,7 +89,7 @@ pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admiss
     }
 }
 
-/// Section 4: a blank server adopts the cluster that it is added to, if there is no other.
+/// A blank server adopts the committed cluster that adds it, unless it knows of another cluster.
 fn blank(ledger: &Ledger, speech: Speech) -> Admission {
     let other = ledger
         .heard()

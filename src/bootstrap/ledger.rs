@@ -1,9 +1,9 @@
-//! What a server must not forget: the record of its part in foundings, kept on disk.
+//! The ledger: a server's durable record of its proposals, promises and cluster.
 //!
-//! Holds the transitions and refuses none: *whether* one may happen is decided by `decide`,
+//! Defines the transitions without checking them: *whether* one is allowed is decided by `decide`,
 //! `answer`, `tally` and `door`, which are the only callers. A transition is a function from one
-//! ledger to the next; the next one counts only once it is on disk. The states are those of the
-//! design, section 5, rules 6 to 9.
+//! ledger to the next; the next one counts only once it is on disk. The states are those of [rules
+//! 6 to 9](crate::docs::one_cluster).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,66 +13,68 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ballot, Proposal, Server, Standing};
 
-/// Most clusters that are remembered; two already mean that none is joined.
+/// How many clusters are remembered. Two are already enough to prevent joining any.
 const HEARD_MAX: usize = 8;
 
-/// Most proposers whose last round is remembered. Each is a data directory that proposed here once;
-/// the bound is there so that a peer that makes up proposers cannot fill the disk.
+/// How many proposers' last rounds are remembered. The limit keeps a peer that invents proposers
+/// from filling the disk.
 const PROPOSERS_MAX: usize = 1024;
 
-/// Most proposers, in all, that are remembered on the word of a question alone: proposers that
-/// gossip does not know. So a peer that makes up proposers costs this many writes, and keeps no
-/// real one out. Chosen: many times the servers that ever propose and are lost at one site.
+/// A proposer that gossip does not know is recorded only while the ledger has fewer proposers than
+/// this. A peer that invents proposers thus causes a limited number of writes and cannot crowd out
+/// real ones. Far more than the number of proposers that a site ever loses.
 const STRANGERS_MAX: usize = 64;
 
-/// The durable record. The driver writes it whole, and synced, before it acts on it.
+/// The durable record. The driver writes it atomically and syncs it before acting on it.
 ///
-/// It belongs to one raft id: whoever loses the one must mint the other anew, else a promise could
-/// be forgotten (raft study, hazard R4).
+/// It belongs to one raft id. A server that loses its ledger needs a new raft id, or it could break
+/// a promise that it has forgotten.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Ledger {
     form: Form,
     seat: Seat,
-    /// Committed clusters that their own members told of (rule 1); empty once in one.
+    /// Committed clusters reported by their own members (rule 1). Empty once this server is in a
+    /// cluster.
     heard: BTreeSet<ClusterId>,
     /// Per proposer the last round that is known to be over, all earlier ones included.
     over: BTreeMap<RaftId, u64>,
 }
 
-/// The form on disk; a file of another form does not decode.
+/// The format version. A file with another version does not decode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 enum Form {
     #[default]
     One,
 }
 
-/// Where the server stands.
+/// The server's state in the bootstrap protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Seat {
     /// In no cluster and bound to nothing.
     #[default]
     Blank,
-    /// It proposes this (rule 6). At a start this means aborted: see [`Ledger::restarted`].
+    /// It is collecting promises for this proposal (rule 6). A restart aborts it: see
+    /// [`Ledger::restarted`].
     Preparing(Proposal),
     /// It promised this to another server (rule 7).
     Promised {
         /// The promise; as a member or as a witness.
         proposal: Proposal,
-        /// It gave the proposer up (rule 9): raft may not speak for this cluster here before it
-        /// has committed elsewhere. Never set for a witness.
+        /// It refused the proposal because the proposer went silent (rule 9), and rejects its raft
+        /// messages until it has committed elsewhere. Never set for a witness.
         refused: bool,
     },
-    /// Raft may speak for this cluster: founded by this server (rule 8: `initialize` comes next)
-    /// or adopted when raft first spoke. Not known to have committed.
+    /// Raft runs for this proposal, which is not known to have committed. The proposer enters this
+    /// state before `initialize` (rule 8), other members on the first raft message.
     Founding(Proposal),
-    /// The founding is dead, and the raft state that it left must be wiped before anything else.
+    /// The proposal is dead, and the raft state that it left must be wiped before anything else.
     Wiping(Proposal),
     /// In this cluster, which has committed. Final.
     Member(ClusterId),
 }
 
 impl Ledger {
-    /// Where the server stands.
+    /// The server's state in the bootstrap protocol.
     pub const fn seat(&self) -> &Seat {
         &self.seat
     }
@@ -86,8 +88,8 @@ impl Ledger {
         }
     }
 
-    /// The cluster for which raft may speak here, committed or not: what goes into the envelope
-    /// of a raft message, beside `cluster().is_some()` as the proof that it has committed.
+    /// The cluster that raft runs for, committed or not. It goes into the envelope of each raft
+    /// message, together with `cluster().is_some()` to say whether it has committed.
     pub const fn raft_cluster(&self) -> Option<ClusterId> {
         match &self.seat {
             Seat::Member(cluster) => Some(*cluster),
@@ -119,7 +121,7 @@ impl Ledger {
             .is_some_and(|round| *round >= ballot.round)
     }
 
-    /// What the server says of itself.
+    /// The state that this server reports to others.
     pub fn standing(&self) -> Standing {
         match (&self.seat, self.heard.first()) {
             (Seat::Member(cluster), _) => Standing::InCluster(*cluster),
@@ -133,8 +135,8 @@ impl Ledger {
         }
     }
 
-    /// What a start makes of it: a proposal that was being prepared is over, as the answers to it
-    /// are gone (rule 9). The driver writes the result, if any, before it speaks to anybody.
+    /// The ledger after a restart, if it changes: a proposal in preparation ends, because its
+    /// answers are lost (rule 9). The driver writes the result before it sends any message.
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
             Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
@@ -142,7 +144,7 @@ impl Ledger {
         }
     }
 
-    /// After the raft state of a dead founding has been wiped.
+    /// The ledger after the raft state of a dead proposal has been wiped.
     #[must_use]
     pub fn wiped(&self) -> Self {
         match &self.seat {
@@ -151,8 +153,8 @@ impl Ledger {
         }
     }
 
-    /// By the word of an operator alone: gives up what
-    /// binds the server. Safe only if the members that do not answer never come back.
+    /// Abandons the proposal that binds this server; only on an operator's command. Safe only if
+    /// the members that do not answer never come back.
     pub fn abandoned(&self) -> Option<Self> {
         match &self.seat {
             Seat::Wiping(_) => None,
@@ -160,16 +162,16 @@ impl Ledger {
         }
     }
 
-    /// By the word of an operator alone: what is on this disk goes on as another cluster, which
-    /// has committed. The driver rewrites raft's configuration with it (section 5, "a wiped
-    /// majority is lost"). None unless raft may speak here; that its cluster has committed is the
-    /// driver's to see. A promise is kept or abandoned, never taken over.
+    /// Continues this server's data as a new, committed cluster; only on an operator's command,
+    /// after a majority was lost. The driver also rewrites raft's configuration, and must check
+    /// that the old cluster had committed. `None` unless raft runs for a cluster here: a mere
+    /// promise can be kept or abandoned, but not recovered.
     pub fn recovered(&self, cluster: ClusterId) -> Option<Self> {
         self.raft_cluster()
             .map(|_former| self.with_cluster(cluster))
     }
 
-    /// Remembers a committed cluster (rule 1), if there is room and it is news.
+    /// Records a committed cluster (rule 1), unless it is already known or the list is full.
     pub fn with_heard(&self, cluster: ClusterId) -> Option<Self> {
         let is_news = self.heard.len() < HEARD_MAX && !self.heard.contains(&cluster);
         if !is_news || self.cluster().is_some() {
@@ -180,7 +182,7 @@ impl Ledger {
         Some(next)
     }
 
-    /// Begins a proposal of one's own: gives it the next round (rule 6).
+    /// Starts a proposal by this server, with the next round number (rule 6).
     pub(super) fn with_proposal(
         &self,
         own: RaftId,
@@ -218,7 +220,7 @@ impl Ledger {
         }
     }
 
-    /// Lets raft speak for a proposal that has not committed (rule 8).
+    /// Lets raft run for a proposal that has not committed (rule 8).
     pub(super) fn with_founding(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Founding(proposal.clone()))
     }
@@ -230,8 +232,8 @@ impl Ledger {
         next
     }
 
-    /// Writes that a proposal and all earlier ones of its proposer are over, and lets go of what
-    /// is over; raft state, if there is any, is to be wiped next.
+    /// Records that a proposal and all earlier ones of its proposer are over. If the server was
+    /// bound to any of them it is released, and must next wipe any raft state.
     pub(super) fn with_over(&self, ballot: Ballot) -> Self {
         let mut next = self.clone();
         let round = next.over.entry(ballot.proposer).or_insert(0);
@@ -247,7 +249,7 @@ impl Ledger {
         next
     }
 
-    /// Says whether one more proposer can be remembered; one that gossip knows has more room.
+    /// Whether this proposer can be recorded. The limit is higher for proposers that gossip knows.
     pub(super) fn has_room(&self, proposer: RaftId, is_known: bool) -> bool {
         let most = if is_known {
             PROPOSERS_MAX

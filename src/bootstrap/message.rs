@@ -1,8 +1,7 @@
-//! What servers say to each other about a founding: one question, one answer, over the server
-//! port.
+//! The messages of the bootstrap protocol: requests and answers on the server port.
 //!
-//! Decides nothing. The forms travel as postcard: a new variant goes to the end, an old one never
-//! changes. A server speaks of itself alone (invariant I4).
+//! They are encoded with postcard, so add new variants at the end and never change an existing
+//! variant. A server reports only its own state, never another server's.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,35 +9,36 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ballot, Expectation, Proposal};
 
-/// A question to another server, or news for it.
+/// A request or notification to another server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// Where do you stand?
+    /// Asks for the receiver's bootstrap state.
     Ask,
-    /// What has become of this proposal, as far as you know? Asked of its members by whoever is
-    /// bound to it (rule 9). A member that is not bound binds itself never to be, and says so.
+    /// Asks a member of this proposal what became of it; sent by servers bound to it (rule 9). A
+    /// member that has not promised records that it never will, and answers that the proposal is
+    /// dead.
     AskAbout(Proposal),
-    /// Will you promise this founding, and no other meanwhile (rules 6 and 7)?
+    /// Asks the receiver to promise this proposal, and no other until it ends (rules 6 and 7).
     Prepare(Proposal),
     /// This proposal and all earlier ones of the same proposer are over and can never commit
     /// (rules 8 and 9).
     Over(Ballot),
 }
 
-/// What a server says of itself.
+/// The bootstrap state that a server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Standing {
-    /// In no cluster, bound to no founding, and knowing of no cluster.
+    /// In no cluster, bound to no proposal, and knowing of no cluster.
     Blank,
     /// Proposes this cluster right now; over within the proposer's time limit.
     Proposing(ClusterId),
-    /// Bound to this founding by a promise.
+    /// Has promised the proposal for this cluster.
     Promised(ClusterId),
-    /// Raft has spoken here for this cluster, which is not known to have committed anything yet.
+    /// Raft runs here for this cluster, which is not known to have committed anything yet.
     Founding(ClusterId),
     /// In this cluster, which has committed.
     InCluster(ClusterId),
-    /// In no cluster, but knows of this one and therefore never founds.
+    /// In no cluster, but knows of this one and therefore never bootstraps.
     Heard(ClusterId),
     /// Holds raft data, but no record of the cluster it belongs to; takes no part in anything.
     Lost,
@@ -47,14 +47,14 @@ pub enum Standing {
 /// What has become of a proposal, as one server knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
-    /// It has not bound this server, which is not a member and cannot tell.
+    /// This server is not bound to it and cannot tell what became of it.
     Unbound,
     /// It binds this server.
     Pending,
-    /// It binds this member, which has refused it: raft may not speak for it here before it has
+    /// This member promised and then refused it, and rejects its raft messages until it has
     /// committed elsewhere.
     Refused,
-    /// This member has let raft speak for it.
+    /// This member has started raft for it.
     Founding,
     /// It has committed.
     Committed,
@@ -65,9 +65,9 @@ pub enum Fate {
 /// The answer to any [`Message`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// The disk that answers: another one than was asked means that a server was wiped.
+    /// The answering server's raft id. If it is not the expected id, the server was wiped.
     pub from: RaftId,
-    /// Where it stands, after what the message changed.
+    /// Its state after handling the message.
     pub standing: Standing,
     /// The answer proper.
     pub says: Says,
@@ -84,7 +84,7 @@ pub enum Says {
     Yes {
         /// The cluster promised.
         cluster: ClusterId,
-        /// How many servers there could be, by all this server knows (rule 5).
+        /// How many servers may exist, as far as this server knows (rule 5).
         electorate: u64,
     },
     /// To `Prepare` of this cluster: no.
@@ -99,34 +99,34 @@ pub enum Says {
 /// Why a server does not promise (rule 7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum No {
-    /// The proposal is not of the right form.
+    /// The proposal is malformed.
     #[error("the proposal is malformed")]
     Malformed,
     /// This proposal or a later one of the same proposer is over.
     #[error("the proposal is over")]
     Over,
-    /// It promised this proposal and then gave the proposer up.
+    /// It promised this proposal and then refused it, because the proposer went silent.
     #[error("it refused the proposal, because the proposer was silent")]
     Refused,
-    /// Bound to another founding.
+    /// Bound to another proposal.
     #[error("it is bound to the founding of {0}")]
     Bound(ClusterId),
     /// In a cluster.
     #[error("it is in cluster {0}")]
     InCluster(ClusterId),
-    /// Knows of a cluster (invariant I3).
+    /// Knows of an existing cluster (rule 1).
     #[error("it knows of cluster {0}")]
     Heard(ClusterId),
     /// Wants another number of servers.
     #[error("it says {0}")]
     Expects(Expectation),
-    /// It is named as a member with the disk it had before, or its disk goes by another name.
+    /// The proposal pairs this server's node id with another raft id, or the reverse.
     #[error("it is another disk than the proposal names")]
     OtherDisk,
-    /// Its raft data is there, its record of founding is not.
+    /// It has raft data but no ledger.
     #[error("it has raft data but no record of its cluster")]
     LedgerLost,
-    /// It remembers as many proposers as it can.
+    /// Its ledger cannot record another proposer.
     #[error("it remembers too many proposers")]
     Full,
     /// Gossip has not told it of the proposer yet.

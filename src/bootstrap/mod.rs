@@ -1,18 +1,22 @@
-//! Founding: whether this server starts a new cluster, with whom, and why not.
+//! The bootstrap protocol: whether this server creates a new cluster, with which servers, and if
+//! not, why. The code calls one attempt a *founding*.
 //!
-//! Pure: no I/O, no clock, no randomness, no logging. The rules and invariants are those of the
-//! design, section 5; `tests/model/bootstrap` searches this very code for a way to break them.
+//! Pure: no I/O, no clock, no randomness, no logging. Rule numbers in this module refer to [Why
+//! there is only one cluster](crate::docs::one_cluster). `tests/model/bootstrap` searches this very
+//! code for a way to break them.
 //!
 //! # The problem
 //!
-//! Some servers start with empty disks, a number, and a partial view of each other. Exactly one
-//! cluster must come of it, also if messages are lost, doubled or late, if servers stop at any
-//! point, come back, or do not, and if there is a cluster already that some of them cannot see.
-//! Founding in two places loses acknowledged writes; founding never is an outage.
+//! Some servers start with empty disks, a `bootstrap_expect` value and a partial view of each
+//! other. They must form exactly one cluster, even if messages are lost, duplicated or late, if
+//! servers crash at any point and may never return, and if a cluster already exists that some of
+//! them cannot see. Two clusters lose acknowledged writes; no cluster is an outage.
 //!
 //! # The protocol
 //!
-//! It is a commit protocol with one coordinator and witnesses, placed before raft's first entry:
+//! It is a commit protocol that runs before raft's first entry. A *blank* server is in no cluster
+//! and has made no promise. The *proposer* coordinates, the *members* are the first voters, and the
+//! *witnesses* are the other blank servers, whose consent also counts:
 //!
 //! ```text
 //!   proposer (smallest node id)          members              witnesses
@@ -32,15 +36,15 @@
 //!      |                                              write Member(P), join
 //! ```
 //!
-//! A no from a member, or the time limit, ends it: `Over(P)` frees who promised. The seats of the
-//! ledger, and who moves it from one to the next:
+//! A member's no, or a timeout, aborts the proposal: `Over(P)` releases the servers that promised.
+//! These are the ledger's states, and the submodules that make each transition:
 //!
 //! ```text
 //!             tally          tally            decide (raft committed)
 //!   Blank ------> Preparing ------> Founding ------------------------> Member
 //!    | ^  answer                    ^   |  ^                             ^
-//!    | +------> Promised -----------+   |  | door: raft speaks for P     |
-//!    |            | |  door: raft speaks for P, which has committed      |
+//!    | +------> Promised -----------+   |  | door: raft message for P    |
+//!    |            | |  door: raft message for P, which has committed     |
 //!    |            | +----------------------------------------------------+
 //!    |  over,     |                     | over, abandoned
 //!    +<-----------+            Wiping <-+
@@ -48,46 +52,50 @@
 //!    +----------------------------+
 //! ```
 //!
-//! # Why one cluster
+//! # Why at most one cluster forms
 //!
-//! - A disk promises one founding at a time, and a founding takes more than half of all servers
-//!   there could be, by the count of whoever consents and knows most. Two such majorities share a
-//!   disk ([`Tally`]; rules 5, 7 and 8).
-//! - That disk is free for the second founding only once the first is over, and it is over only if
-//!   it can never commit ([`Fate::Dead`]): its proposer gave it up before founding, or one member
-//!   never promised and never will, or so many members refuse that no quorum is left (rule 9).
-//! - A refusal binds: the door stays shut to raft ([`admit`]) until the founding has committed
-//!   elsewhere, which it cannot once refusals leave no quorum.
-//! - `initialize` is called on one disk, with the set that was promised ([`Decision::Initialize`]).
-//! - A server that is in a cluster, or heard of one, neither promises nor proposes (rule 1), and
-//!   silence is never taken for blankness (rule 4).
+//! - A server promises one proposal at a time, and a proposal needs more than half of all servers
+//!   that may exist, by the highest count that any consenting server reports. Two such majorities
+//!   share a server ([`Tally`]; rules 5, 7 and 8).
+//! - That server can promise the second proposal only once the first is over, and it is over only
+//!   if it can never commit ([`Fate::Dead`]): its proposer aborted it before initialising raft, or
+//!   one member never promised and never will, or so many members refuse that no quorum is left
+//!   (rule 9).
+//! - A refusal is binding: the member rejects raft messages ([`admit`]) until the proposal has
+//!   committed elsewhere, which is impossible once refusals leave no quorum.
+//! - `initialize` is called on one server, with the set that was promised
+//!   ([`Decision::Initialize`]).
+//! - A server that is in a cluster, or heard of one, neither promises nor proposes (rule 1), and a
+//!   silent server never counts as blank (rule 4).
 //!
-//! # Why one at all
+//! # Why a cluster forms eventually
 //!
-//! A promise ends with the proposer's word, which comes by itself, on being asked, or with its next
-//! proposal ([`Ballot`]). If the proposer is silent, the members end it among themselves, or carry
-//! it on if raft has spoken to one of them. What is left are servers that are lost for ever in the
-//! moment between; then [`Waiting::Blocked`] names them, and [`Ledger::abandoned`] is the
-//! operator's way out.
+//! A promise ends when the proposer says that the proposal is over: unprompted, when asked, or by
+//! making its next proposal ([`Ballot`]). If the proposer is silent, the members end the proposal
+//! themselves, or complete it if one of them has received a raft message. If servers are lost
+//! permanently at a point where neither is possible, [`Waiting::Blocked`] names them, and
+//! [`Ledger::abandoned`] is the operator's way out.
 //!
 //! # What it does not do
 //!
-//! Servers that know of disjoint sets of servers found two clusters; no protocol without an
-//! arbiter can prevent that. And `-bootstrap` founds without consent, by the operator's word.
+//! Servers that know of disjoint sets of servers create two clusters; no protocol without an
+//! arbiter can prevent that. And `-bootstrap` creates a cluster without consent, because the
+//! operator said so.
 //!
-//! # What the driver owes
+//! # What the driver must do
 //!
-//! 1. At a start: load the [`Ledger`] and write [`Ledger::restarted`], if there is one, before it
-//!    speaks. A ledger that is missing beside an old raft id means a new raft id.
-//! 2. One writer: a ledger that was decided on is the one on disk, and the next is written, synced,
-//!    before the answer, message or raft call that it stands for.
+//! 1. At startup, load the [`Ledger`] and write [`Ledger::restarted`], if any, before sending a
+//!    message. If the ledger is missing, the old raft id must not be reused.
+//! 2. Use a single writer. Decide only on the ledger that is on disk, and sync the next ledger
+//!    before any answer, message or raft call that depends on it.
 //! 3. Call [`decide()`] after every change of the facts and carry out what it says. Begin a
-//!    [`Tally`] on [`Decision::Propose`], ask [`Message::Prepare`] of [`Tally::asked`], and ask for the
-//!    verdict after every answer. After an abort send [`Message::Over`] and back off with jitter.
+//!    [`Tally`] on [`Decision::Propose`], send [`Message::Prepare`] to [`Tally::asked`], and ask
+//!    for the verdict after every answer. After an abort send [`Message::Over`] and back off with
+//!    jitter.
 //! 4. Answer [`Message`]s by [`answer()`], and pass raft messages through [`admit`], in an envelope
 //!    that says [`Ledger::raft_cluster`] and whether there is a [`Ledger::cluster`].
-//! 5. Patience ([`View::is_overdue`]) is longer than the time limit of a proposal; after it ask
-//!    anew about once a second, by clearing [`View::fates`].
+//! 5. Set [`View::is_overdue`] only after more than a proposal's time limit. From then on, ask the
+//!    members again about once a second, by clearing [`View::fates`].
 
 mod answer;
 mod bound;

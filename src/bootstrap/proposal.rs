@@ -1,7 +1,7 @@
-//! What a founding is about: who the servers are, and which of them shall found which cluster.
+//! Proposals: which servers are to create which cluster.
 //!
-//! Decides nothing. Rules 6 and 9 of the design (section 5) say what a proposal holds and how many
-//! refusals end it.
+//! [Rules 6 and 9](crate::docs::one_cluster) say what a proposal contains and how many refusals end
+//! it.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -10,18 +10,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{ClusterId, NodeId, NodeName, RaftId};
 
-/// Most members that a proposal may name. A raft of more voters than nine is not run in practice;
-/// the bound is there so that a peer cannot make this server remember a list without end.
+/// The most members that a proposal may name. Real clusters have at most about nine voters; the
+/// limit keeps a peer from making this server store an arbitrarily long list.
 pub const MEMBERS_MAX: usize = 64;
 
-/// A server as a founding knows it: its ids and where it answers.
+/// A server's ids and address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Server {
     /// The agent. Proposers and members are chosen by the order of these.
     pub node_id: NodeId,
-    /// The raft node, that is the disk: a wiped server is another one (raft study, hazard R4).
+    /// The raft node. The id belongs to the data directory, so a wiped server gets a new id.
     pub raft_id: RaftId,
-    /// What people call it.
+    /// The node name.
     pub name: NodeName,
     /// Where it answers requests and raft messages.
     pub rpc_addr: SocketAddr,
@@ -29,22 +29,22 @@ pub struct Server {
 
 /// Numbers the proposals of one proposer.
 ///
-/// A proposer begins round `r + 1` only after round `r` is over, so one number per proposer says
-/// of all its proposals which ones are over: a ledger stays small for ever.
+/// A proposer begins round `r + 1` only after round `r` is over, so one number per proposer
+/// identifies all its finished proposals, and the ledger stays small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// The disk that proposes.
+    /// The proposer's raft id.
     pub proposer: RaftId,
     /// Counts its proposals from 1.
     pub round: u64,
 }
 
-/// One attempt to found a cluster (rule 6): asked of everybody, never changed.
+/// One attempt to create a cluster (rule 6). It is sent to all blank servers and never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The cluster it would be; minted for this proposal alone.
+    /// The id of the new cluster, unique to this proposal.
     pub cluster: ClusterId,
-    /// Who proposes, and which of its proposals this is.
+    /// The proposer and its round number.
     pub ballot: Ballot,
     /// The first voters, in ascending order of node id: exactly as many as are expected, the
     /// proposer among them.
@@ -52,7 +52,7 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Says whether the form is right: 1 to [`MEMBERS_MAX`] members in ascending order of node
+    /// Whether the proposal is well formed: 1 to [`MEMBERS_MAX`] members in ascending order of node
     /// id, no raft node twice, the proposer among them, the round not zero.
     pub fn is_sound(&self) -> bool {
         let ascending = self
@@ -68,7 +68,7 @@ impl Proposal {
             && self.ballot.round > 0
     }
 
-    /// Says whether a disk is one of the members.
+    /// Whether a raft node is one of the members.
     pub fn has(&self, raft_id: RaftId) -> bool {
         self.members.iter().any(|m| m.raft_id == raft_id)
     }
@@ -80,7 +80,7 @@ impl Proposal {
             .find(|m| m.raft_id == self.ballot.proposer)
     }
 
-    /// The members besides one disk.
+    /// All members except `besides`.
     pub fn others(&self, besides: RaftId) -> impl Iterator<Item = &Server> {
         self.members.iter().filter(move |m| m.raft_id != besides)
     }

@@ -1,7 +1,8 @@
-//! The proposer's side: counts consent and says when a founding is made.
+//! The proposer's side: counts promises and decides when the cluster may be created.
 //!
-//! Rules 6 and 8 of the design, section 5. A tally lives in memory only: after a restart the
-//! proposal is over (`Ledger::restarted`). It knows no clock; the driver says when time is up.
+//! Implements [rules 6 and 8](crate::docs::one_cluster). A tally lives in memory only: after a
+//! restart the proposal is over (`Ledger::restarted`). It knows no clock; the driver says when time
+//! is up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,12 +16,12 @@ use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat
 pub struct Tally {
     proposal: Proposal,
     asked: Vec<Server>,
-    /// Who said yes, with how many servers it knows that there could be.
+    /// The servers that promised, each with its count of the servers that may exist.
     yes: BTreeMap<RaftId, u64>,
     no: BTreeMap<RaftId, No>,
 }
 
-/// How a proposal stands.
+/// The state of a proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Verdict {
     /// Answers are missing.
@@ -43,7 +44,7 @@ pub enum Verdict {
 /// Why a proposal was aborted.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Aborted {
-    /// A cluster came into sight.
+    /// An existing cluster was discovered.
     #[error("cluster {0} exists")]
     Heard(ClusterId),
     /// A member said no.
@@ -54,18 +55,18 @@ pub enum Aborted {
         /// Its reason.
         why: No,
     },
-    /// Too few of all that could be servers consent.
+    /// Too few of the servers that may exist have consented.
     #[error("{yes} of {electorate} possible servers consented, which is too few")]
     TooFew {
         /// How many said yes, the proposer included.
         yes: u64,
-        /// How many there could be, by those who said yes.
+        /// How many servers may exist, according to those that said yes.
         electorate: u64,
     },
     /// Time was up.
     #[error("{} of the servers asked did not answer in time", silent.len())]
     TimedOut {
-        /// Who gave no answer.
+        /// The servers that did not answer.
         silent: Vec<NodeName>,
     },
 }
@@ -100,8 +101,8 @@ impl Tally {
         &self.asked
     }
 
-    /// Takes an answer to this proposal from a server that was asked; ignores any other. A yes and
-    /// a no of one server both count: it promised and then gave the proposer up.
+    /// Records an answer to this proposal from a server that was asked; ignores any other. A server
+    /// may answer yes and then no, if it promised and later refused. Both are kept.
     pub fn hear(&mut self, answer: &Answer) {
         if !self.asked.iter().any(|s| s.raft_id == answer.from) {
             return;
@@ -120,7 +121,7 @@ impl Tally {
         }
     }
 
-    /// Says how the proposal stands, by the answers and by what is known now.
+    /// Evaluates the proposal from the answers and the current view.
     pub fn verdict(&self, view: &View) -> Verdict {
         if !self.is_held(view) {
             return Verdict::Gone;
@@ -134,8 +135,7 @@ impl Tally {
         Verdict::Pending
     }
 
-    /// Ends the proposal because the time is up; a proposal that has all consent is founded
-    /// nonetheless.
+    /// Aborts the proposal on timeout, unless it already has enough consent.
     pub fn time_out(&self, view: &View) -> Verdict {
         match self.verdict(view) {
             Verdict::Pending => {
@@ -151,7 +151,8 @@ impl Tally {
         Verdict::Abort { ledger, why }
     }
 
-    /// What makes success impossible: a cluster (rule 1), a member's no (rule 8), too few left.
+    /// Why the proposal cannot succeed: a cluster exists (rule 1), a member declined (rule 8), or
+    /// too few servers can still consent.
     fn failure(&self, view: &View) -> Option<Aborted> {
         if let Some(cluster) = view.clusters().into_keys().next() {
             return Some(Aborted::Heard(cluster));
@@ -172,7 +173,7 @@ impl Tally {
         })
     }
 
-    /// Rule 8: every member, and enough of all that could be servers.
+    /// Rule 8: whether every member, and enough of the servers that may exist, have promised.
     fn is_enough(&self, view: &View) -> bool {
         let own = view.own.server.raft_id;
         let all_members = self
@@ -182,15 +183,15 @@ impl Tally {
         all_members && view.is_enough(self.consent(), self.electorate(view))
     }
 
-    /// How many consent: the proposer, and who said yes and not no.
+    /// Counts the proposer and every server that said yes and never no.
     fn consent(&self) -> u64 {
         let yes = self.yes.keys().filter(|from| !self.no.contains_key(from));
         length(yes.count()).saturating_add(1)
     }
 
-    /// How many servers there could be: the most that anyone knows of who consents, so that a
-    /// proposer who knows little does not decide for those who know more. `open` and `-bootstrap`
-    /// ask nobody (rules 5 and 10).
+    /// How many servers may exist: the highest count among the consenting servers, so that a
+    /// proposer with a partial view cannot overrule better-informed servers. `open` and
+    /// `-bootstrap` use only this server's count (rules 5 and 10).
     fn electorate(&self, view: &View) -> u64 {
         let own = view.electorate();
         let asks_nobody =

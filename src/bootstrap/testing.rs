@@ -1,4 +1,4 @@
-//! Servers and views for the tests of this room: server `n` has the ids `n`.
+//! Servers and views for the tests of this module: server `n` has the ids `n`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,8 +1,8 @@
 //! What one server knows when it decides: facts, each with where it comes from.
 //!
-//! Decides nothing; counts. The driver fills a view from gossip, from the answers of servers and
-//! from the join sources, and drops answers that have become old (sets them back to
-//! [`Contact::Unasked`]). Rules 1, 4 and 5 of the design (section 5) say what counts.
+//! The driver fills a view from gossip, from the answers of servers and from the join sources, and
+//! drops answers that have become old (sets them back to [`Contact::Unasked`]). [Rules 1, 4 and
+//! 5](crate::docs::one_cluster) say what counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,19 +23,20 @@ pub struct View {
     /// Every other server of the datacenter that gossip knows, whatever its status; a whole
     /// member list, never a part of one (rule 0). Does not hold this server.
     pub peers: BTreeMap<NodeId, Peer>,
-    /// Addresses, other than one's own, that sources listed and that were not reached, tried or
-    /// not yet (rule 5).
+    /// Addresses listed by join sources that have not been reached, whether tried or not (rule 5).
+    /// Excludes this server's own.
     pub unreached: BTreeSet<Address>,
     /// Sources that have not given a complete answer yet; each counts as one address (rule 5).
     pub open_sources: BTreeSet<String>,
-    /// Clusters whose agents said so to this server, also those that are not in its list: its own sources
-    /// come first, or one of the two refused the other.
+    /// Clusters whose agents were in direct contact with this server. Includes agents that are not
+    /// in its member list, because it is still waiting for its own join sources or one side refused
+    /// the other.
     pub called: BTreeSet<ClusterId>,
     /// What the members said about the proposal in the ledger: no entry while not asked, `None`
-    /// after silence or an answer from another disk. Empty when nothing binds the server.
+    /// after silence or an answer with another raft id. Empty when nothing binds the server.
     pub fates: BTreeMap<RaftId, Option<Fate>>,
-    /// The proposal in the ledger has bound this process for longer than the driver's patience,
-    /// which is longer than a proposer's time limit (rule 9).
+    /// The proposal in the ledger has been unresolved for longer than the driver's timeout, which
+    /// exceeds a proposer's time limit (rule 9).
     pub is_overdue: bool,
 }
 
@@ -44,9 +45,9 @@ pub struct View {
 pub struct Own {
     /// Its ids and address.
     pub server: Server,
-    /// What it was told about founding.
+    /// Its bootstrap setting.
     pub expectation: Expectation,
-    /// How careful it is with servers it has not heard.
+    /// How it counts servers that have not answered.
     pub safety: Safety,
     /// What raft holds on this disk.
     pub raft: Raft,
@@ -57,15 +58,15 @@ pub struct Own {
 pub struct Peer {
     /// Its ids and address, as it announced them.
     pub server: Server,
-    /// What it announced about founding.
+    /// The bootstrap setting that it announced.
     pub expectation: Expectation,
-    /// The cluster it announced: its own word, passed on by gossip.
+    /// The cluster that it announced through gossip.
     pub announced: Option<ClusterId>,
     /// Whether gossip sees it.
     pub status: MemberStatus,
     /// Whether it answers on the server port.
     pub contact: Contact,
-    /// What it last said there itself.
+    /// The state that it last reported on the server port.
     pub last_said: Option<Standing>,
 }
 
@@ -76,29 +77,29 @@ pub enum Contact {
     Unasked,
     /// It gave no answer, which means unknown, never blank.
     Silent,
-    /// It answered; `last_said` is of now.
+    /// It answered, so `last_said` is current.
     Answered,
 }
 
-/// What a server was told about founding.
+/// A server's bootstrap setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Expectation {
-    /// Nothing: it founds nothing and is adopted later (rule 3).
+    /// None: the server never proposes, and waits to be included or added (rule 3).
     #[default]
     Nothing,
-    /// `bootstrap_expect`: found together with as many servers, itself included; 1 to
-    /// [`MEMBERS_MAX`](super::MEMBERS_MAX), and 0 means nothing.
+    /// `bootstrap_expect`: create a cluster of this many servers, itself included; 1 to
+    /// [`MEMBERS_MAX`](super::MEMBERS_MAX), and 0 means unset.
     Servers(u32),
-    /// `-bootstrap` or `-dev`: found alone (rule 10).
+    /// `-bootstrap` or `-dev`: create a cluster alone (rule 10).
     Alone,
 }
 
-/// `bootstrap_safety`: how unheard servers count (rule 5).
+/// `bootstrap_safety`: how servers that have not answered count (rule 5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Safety {
-    /// Any unheard address blocks, and any member that is down, whatever it last said.
+    /// Any unreached address or failed server blocks the bootstrap, whatever it last reported.
     Strict,
-    /// Consent comes from more than half of all that could be servers.
+    /// More than half of all servers that may exist must consent.
     #[default]
     Majority,
     /// Addresses and members that are down do not count, as in Consul.
@@ -108,18 +109,19 @@ pub enum Safety {
 /// What raft holds on this disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Raft {
-    /// No log and no vote: nothing was ever spoken.
+    /// No log and no vote.
     #[default]
     Pristine,
-    /// Something; nothing of it is known to have committed.
+    /// A vote or log entries, but nothing is known to be committed.
     Started,
-    /// Something that has committed.
+    /// At least one committed entry.
     Committed,
 }
 
 impl View {
-    /// Clusters known to have committed: `true` if a member of it said so (its announcement or its
-    /// answer, or what the ledger remembers of either), `false` if somebody else did.
+    /// The clusters known to have committed. The value is `true` if a member of the cluster
+    /// reported it (by announcement or answer, now or as recorded in the ledger), and `false` for
+    /// any other report.
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -140,7 +142,7 @@ impl View {
         known
     }
 
-    /// What this server says of itself.
+    /// The state that this server reports to others.
     pub fn standing(&self) -> Standing {
         if self.is_lost() {
             return Standing::Lost;
@@ -148,7 +150,7 @@ impl View {
         self.standing_by(&self.ledger)
     }
 
-    /// What this server says of itself by this ledger of its own.
+    /// The state that this server would report with the given ledger.
     pub(super) fn standing_by(&self, ledger: &Ledger) -> Standing {
         match (ledger.standing(), self.called.first()) {
             (Standing::Blank, Some(cluster)) => Standing::Heard(*cluster),
@@ -156,8 +158,8 @@ impl View {
         }
     }
 
-    /// Says whether raft holds data that no record accounts for: the ledger was lost. Whoever
-    /// founds or votes with such a disk may do it twice.
+    /// Whether raft has data that the ledger does not account for, which means that the ledger was
+    /// lost. Such a server could bootstrap or vote twice.
     pub fn is_lost(&self) -> bool {
         let may_have_raft = matches!(
             self.ledger.seat(),
@@ -182,7 +184,7 @@ impl View {
             .clone()
     }
 
-    /// The other servers that are alive and said just now that they are blank (invariant I4).
+    /// The other live servers that have just reported themselves blank.
     pub fn blank(&self) -> impl Iterator<Item = &Peer> {
         self.alive()
             .filter(|peer| peer.standing() == Some(Standing::Blank))
@@ -208,8 +210,8 @@ impl View {
         length(self.blank().count() + 1)
     }
 
-    /// Rules 5 and 8: says whether the consent of so many, this server included, is enough among so
-    /// many: more than half, or with `strict` all of them. `-bootstrap` asks nobody (rule 10).
+    /// Rules 5 and 8: whether `consent` servers (including this one) out of `electorate` are
+    /// enough: more than half, or with `strict` all. `-bootstrap` needs no other server (rule 10).
     pub(super) fn is_enough(&self, consent: u64, electorate: u64) -> bool {
         match (self.own.expectation, self.own.safety) {
             (Expectation::Servers(_), Safety::Strict) => consent >= electorate,
@@ -217,9 +219,10 @@ impl View {
         }
     }
 
-    /// Says whether a server counts among those that could consent. One that is down and last said
-    /// that it was blank does not, so that a dead starter stops nobody, unless safety is strict: it
-    /// may be behind a cut. Nor does one that left, unless it was bound to a founding.
+    /// Whether a server counts among those that may exist. By default a failed server that last
+    /// reported itself blank does not, so that a server that died early cannot block the bootstrap.
+    /// With `strict` it counts, because it may only be partitioned. A server that left counts only
+    /// if it was bound to a proposal.
     pub(super) fn counts(&self, peer: &Peer) -> bool {
         match peer.status {
             MemberStatus::Alive => true,
@@ -234,14 +237,14 @@ impl View {
 }
 
 impl Expectation {
-    /// Says whether the server was told to found, alone or with others.
+    /// Whether `bootstrap_expect` or `-bootstrap` is set.
     pub(super) const fn is_told(self) -> bool {
         !matches!(self, Self::Nothing | Self::Servers(0))
     }
 }
 
 impl Peer {
-    /// What it says now; nothing if it does not answer (rule 4).
+    /// Its current reported state; `None` if it has not answered (rule 4).
     pub fn standing(&self) -> Option<Standing> {
         match self.contact {
             Contact::Answered => self.last_said,
@@ -257,7 +260,7 @@ impl Peer {
     }
 }
 
-/// A count as it travels.
+/// Converts a count to its wire type.
 pub(super) fn length(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
 }

@@ -1,7 +1,6 @@
-//! Why a server does not found yet, as values with stable codes.
+//! Why a server has not bootstrapped yet, as values with stable codes.
 //!
-//! Decides nothing. The codes are those of the demand report, P8: tests and users match them, the
-//! prose may change.
+//! Tests and users match on the [codes](crate::docs::codes). The messages may change.
 
 use std::fmt;
 
@@ -9,29 +8,29 @@ use crate::types::{Address, ClusterId, NodeName, Reason};
 
 use super::Expectation;
 
-/// How many names a sentence spells out before it counts the rest.
+/// How many names a message lists; the rest are only counted.
 const NAMES_SHOWN: usize = 8;
 
 /// The reason of a wait.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Waiting {
-    /// This server was not told to found (rule 3).
+    /// This server has neither `bootstrap_expect` nor `-bootstrap` (rule 3).
     NotAsked,
     /// Raft data is there, but not the record of the cluster it belongs to.
     LedgerLost,
-    /// More than one cluster is in sight (design, section 4).
+    /// More than one cluster is known.
     Ambiguous {
         /// The clusters, in ascending order.
         clusters: Vec<ClusterId>,
     },
-    /// Servers disagree about how many shall found (rule 3).
+    /// Servers have different bootstrap settings (rule 3).
     Mismatch {
-        /// What this server was told.
+        /// This server's setting.
         own: Expectation,
-        /// Who was told something else.
+        /// The servers with a different setting.
         others: Vec<(NodeName, Expectation)>,
     },
-    /// Servers are or may be there that do not answer (rules 4 and 5).
+    /// Some known or possible servers do not answer (rules 4 and 5).
     UnknownPeers {
         /// Servers that gossip knows and that did not answer.
         silent: Vec<NodeName>,
@@ -42,9 +41,9 @@ pub enum Waiting {
     },
     /// Too few blank servers are here (rule 2).
     Servers {
-        /// Names of those who are here, this one included.
+        /// Names of the blank servers, including this server.
         here: Vec<NodeName>,
-        /// How many it takes.
+        /// How many are needed.
         expect: u32,
     },
     /// Another server is about to propose (rule 6).
@@ -52,14 +51,14 @@ pub enum Waiting {
         /// The proposer to be.
         proposer: NodeName,
     },
-    /// A founding is under way.
+    /// A proposal is in progress.
     InProgress {
         /// The cluster it would be.
         cluster: ClusterId,
-        /// Who proposes it, if that is known.
+        /// The proposer, if known.
         proposer: Option<NodeName>,
     },
-    /// A founding can neither go on nor be given up by those who are left (rule 9).
+    /// The remaining members can neither complete nor end a proposal (rule 9).
     Blocked {
         /// The cluster it would have been.
         cluster: ClusterId,
@@ -89,7 +88,7 @@ impl Waiting {
         self.reason().code()
     }
 
-    /// Who or what is missing or in the way: names, addresses, sources, clusters; all of them.
+    /// All names, addresses, sources or clusters that are missing or that block the bootstrap.
     pub fn missing(&self) -> Vec<String> {
         match self {
             Self::NotAsked | Self::LedgerLost => Vec::new(),

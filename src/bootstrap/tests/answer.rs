@@ -1,4 +1,4 @@
-//! The answers: every promise, every no, every fate.
+//! Every possible answer to a bootstrap message.
 
 use crate::types::RaftId;
 
@@ -145,7 +145,7 @@ fn nobody_promises_to_a_proposer_that_gossip_does_not_know_by_that_disk() {
     assert_eq!(no(&wiped, &good), No::Stranger);
 }
 
-/// Server 2, which remembers the end of this many foundings of made-up proposers.
+/// Server 2, with ended proposals of this many invented proposers in its ledger.
 fn told_of(strangers: u128) -> View {
     let mut view = view(2, &[1, 3]);
     for n in 1000..1000 + strangers {
@@ -239,7 +239,7 @@ fn nobody_else_ends_a_founding_by_not_knowing_it() {
     let mut lost = view(2, &[1, 3]);
     lost.own.raft = Raft::Started;
     assert_eq!(fate_of(&lost, &asked), (None, Fate::Unbound));
-    // Another disk under the name of a member.
+    // A member that was wiped and has a new raft id.
     let mut wiped = view(2, &[1, 3]);
     wiped.own.server.raft_id = RaftId::new(22);
     assert_eq!(fate_of(&wiped, &asked), (None, Fate::Unbound));

@@ -1,4 +1,4 @@
-//! Rule 9: each way out of a founding that binds.
+//! Rule 9: each way to resolve a proposal that binds a server.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use crate::types::{ClusterId, RaftId};
 use super::super::testing::{cluster, proposal, server, view};
 use super::super::*;
 
-/// Server 2, which promised server 1 to found with it and 3, and has waited long enough.
+/// Server 2, which promised server 1's proposal of servers 1 to 3. The proposal is overdue.
 fn promised(fates: &[(u128, Option<Fate>)]) -> View {
     let mut view = view(2, &[1, 3]);
     view.ledger = view.ledger.with_promise(&proposal(1, &[1, 2, 3]));
@@ -23,7 +23,7 @@ fn refused(fates: &[(u128, Option<Fate>)]) -> View {
     view
 }
 
-/// Server 1, which founded, initialised, and has waited long enough.
+/// Server 1, the proposer, after initialising raft. The proposal is overdue.
 fn founder(fates: &[(u128, Option<Fate>)]) -> View {
     let mut view = view(1, &[2, 3]);
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
@@ -89,7 +89,7 @@ fn a_member_that_moved_since_is_asked_where_it_is_now() {
     let moved = SocketAddr::from(([127, 0, 0, 99], 8300));
     let proposer = view.peers.get_mut(&server(1).node_id).unwrap();
     proposer.server.rpc_addr = moved;
-    // Another disk under the node id of the third is not the third.
+    // A server with server 3's node id but another raft id is not that member.
     let third = view.peers.get_mut(&server(3).node_id).unwrap();
     third.server = Server {
         raft_id: RaftId::new(30),

@@ -1,4 +1,4 @@
-//! The rules of the decision, one by one: each test dies if its rule is deleted.
+//! The rules of the decision, one by one: each test fails if its rule is deleted.
 
 use proptest::prelude::*;
 
@@ -86,7 +86,7 @@ fn a_cluster_whose_agents_called_stops_a_founding_but_is_not_remembered() {
     let step = answer(&view, &Message::Prepare(wanted.clone()));
     assert_eq!(step.write, None);
     assert!(matches!(step.answer.says, Says::No { why: No::Heard(it), .. } if it == cluster(7)));
-    // Giving up a promise is no reason to say that it is blank.
+    // After declaring the proposal dead, the server must still report the cluster it heard of.
     let step = answer(&view, &Message::AskAbout(wanted));
     assert_eq!(step.answer.standing, Standing::Heard(cluster(7)));
     view.called.clear();

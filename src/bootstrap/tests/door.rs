@@ -1,11 +1,11 @@
-//! The door: every seat against every speech.
+//! Admission of raft messages: every ledger state against every kind of envelope.
 
 use crate::types::RaftId;
 
 use super::super::testing::{cluster, proposal, server};
 use super::super::*;
 
-/// What the door of server 2 says to raft of a cluster.
+/// Server 2's decision on a raft message from cluster `speaks`.
 fn door(ledger: &Ledger, speaks: u128, has_committed: bool) -> Admission {
     let raft = match ledger.seat() {
         Seat::Founding(_) | Seat::Wiping(_) | Seat::Member(_) => Raft::Started,

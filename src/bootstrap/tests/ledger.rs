@@ -1,4 +1,4 @@
-//! The ledger: every transition from every seat.
+//! The ledger: every transition from every state.
 
 use crate::types::RaftId;
 
@@ -25,7 +25,7 @@ fn member() -> Ledger {
     blank().with_cluster(cluster(7))
 }
 
-/// What `with_over` of the only proposal makes of each.
+/// The effect of `with_over` on each ledger state.
 #[test]
 fn the_end_of_a_founding_frees_a_promise_and_leaves_raft_to_be_wiped() {
     let ballot = proposal(1, &[]).ballot;

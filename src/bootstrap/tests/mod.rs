@@ -1,4 +1,4 @@
-//! The tests of the room, one file for each of its own.
+//! The tests of this module, one file per source file.
 
 mod answer;
 mod bound;

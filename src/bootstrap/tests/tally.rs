@@ -1,4 +1,4 @@
-//! The tally: what makes a founding, and what ends it.
+//! The tally: when a proposal succeeds, and when it is aborted.
 
 use crate::types::RaftId;
 

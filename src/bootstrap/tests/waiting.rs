@@ -1,4 +1,4 @@
-//! The words of a wait: codes are unique, and a sentence stays short however long a list is.
+//! Reasons for waiting: codes are unique, and messages stay short however long a list is.
 
 use super::super::*;
 
