@@ -1,20 +1,20 @@
-//! Which servers are healthy, and how many failures the cluster stands (agent reference, 2.8).
+//! Which servers are healthy, and how many failures the cluster tolerates.
 
 use super::{Peer, View};
 use crate::types::RaftId;
 
-/// One server of the raft configuration and how it does.
+/// The health of one server in the raft configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServerHealth {
     /// The raft node.
     pub raft_id: RaftId,
     /// It votes.
     pub is_voter: bool,
-    /// It is there, answers in time and keeps up.
+    /// It is alive, answers in time and keeps up with the log.
     pub is_healthy: bool,
 }
 
-/// How many voters may yet fail: the healthy ones beyond a majority of all.
+/// How many more voters may fail: the number of healthy voters minus the quorum.
 pub fn failure_tolerance(health: &[ServerHealth]) -> usize {
     let voters = || health.iter().filter(|server| server.is_voter);
     let healthy = voters().filter(|server| server.is_healthy).count();
@@ -32,9 +32,9 @@ impl View {
         self.peers.iter().map(of).collect()
     }
 
-    /// The leader is. Another is if gossip holds it for alive, and it answered in time and lacks
-    /// no more of the log than is allowed. An answer is due with every heartbeat, and one that is
-    /// lost makes nobody ill: late is what comes later than two.
+    /// The leader is always healthy. Another server is healthy if gossip sees it alive, it answered
+    /// recently and its log does not lag too far. Two heartbeat intervals are added to the contact
+    /// threshold, so that one lost answer does not make a server unhealthy.
     pub(super) fn is_healthy(&self, peer: &Peer) -> bool {
         if peer.raft_id == self.own {
             return true;

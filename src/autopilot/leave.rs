@@ -1,20 +1,19 @@
-//! What a server's leave would leave behind.
+//! Whether a server can leave without breaking the quorum.
 
 use std::fmt;
 
 use super::{Peer, Server};
 use crate::types::{MemberStatus, RaftId};
 
-/// The voters that a leave would leave behind cannot go on without some that are missing.
+/// After a leave, too few of the remaining voters would be alive for a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumBreaks {
     /// The voters left, with whether each is alive, sorted by name.
     pub rest: Vec<(String, bool)>,
 }
 
-/// Says whether a server that leaves would break the quorum: the voters left, without those that
-/// are leaving too, have no majority that is alive. The last voter breaks nothing: nobody is left
-/// to go on.
+/// Checks whether this server's leave would break the quorum, that is, whether the remaining voters
+/// (not counting those also leaving) lack a live majority. The last voter may always leave.
 pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<QuorumBreaks> {
     let is_voter = |peer: &&Peer| peer.is_voter;
     if !peers

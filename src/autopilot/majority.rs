@@ -1,4 +1,4 @@
-//! Arithmetic of majorities: what an operator's change of the voters would cost.
+//! Quorum arithmetic for checking an operator's change of the voters.
 
 use std::collections::BTreeSet;
 
@@ -6,21 +6,21 @@ use crate::types::RaftId;
 
 /// Whether every majority of one set of voters shares a server with every majority of another.
 ///
-/// If so, no two leaders can be confirmed at once, one by each set, whoever of them has heard of
-/// the change (Raft dissertation, section 4.1). An empty set has no majority and meets nothing.
+/// If so, the two sets cannot each confirm a different leader, regardless of which servers know
+/// about the change (Raft dissertation, section 4.1). False if either set is empty.
 pub fn majorities_meet(one: &BTreeSet<RaftId>, other: &BTreeSet<RaftId>) -> bool {
     if one.is_empty() || other.is_empty() {
         return false;
     }
     let both = one.intersection(other).count();
-    // The majority of `other` that takes as few servers of `one` as it can.
+    // The smallest overlap that a majority of `other` can have with `one`.
     let taken = majority(other).saturating_sub(other.len().saturating_sub(both));
     let left = one.len().saturating_sub(taken);
     left < majority(one)
 }
 
-/// Whether a voter may be taken out: another one is left, and more than half of those left
-/// answer, so that the rest can commit the change and go on.
+/// Whether a voter may be removed: more than half of the remaining voters must answer, so that they
+/// can commit the change and continue. False for the last voter.
 pub fn may_go(voters: &BTreeSet<RaftId>, answering: &BTreeSet<RaftId>, goes: RaftId) -> bool {
     let rest = voters.iter().filter(|voter| **voter != goes);
     let answer = rest.clone().filter(|voter| answering.contains(voter));
@@ -39,7 +39,7 @@ mod tests {
         ids.iter().copied().map(RaftId::new).collect()
     }
 
-    /// Every part of a set that is a majority of it, the slow way.
+    /// All majority subsets of a set, by brute force.
     fn majorities(of: &BTreeSet<RaftId>) -> Vec<BTreeSet<RaftId>> {
         let all: Vec<RaftId> = of.iter().copied().collect();
         let parts = 0_u32..1 << all.len();

@@ -1,12 +1,12 @@
-//! What a leader does about the servers it sees: takes in new ones, promotes those that keep up,
-//! follows changed addresses, removes those that left or were replaced. And what any server says
-//! when too many voters are missing for a leader.
+//! Decides how the leader maintains the raft configuration: it adds new servers, promotes those
+//! that keep up, updates addresses, and removes servers that left or were replaced. Also reports
+//! which voters are missing when the quorum is lost.
 //!
-//! Pure: facts in, duties out. The driver on the leader carries them out one by one and asks
-//! again after each, so a duty is never decided on facts that an earlier one has changed.
+//! Pure: a view goes in, and the next change (a `Duty`) comes out. The leader applies one change
+//! and then asks again, so no decision rests on outdated facts.
 //!
-//! Rules and defaults follow Consul's autopilot (agent reference, 2.8) and the raft study (R6: a
-//! learner is promoted only after it has answered and caught up).
+//! Rules and defaults follow Consul's autopilot. A learner is promoted only after it has answered
+//! and caught up.
 
 mod health;
 mod leave;
@@ -42,7 +42,7 @@ pub struct Server {
     pub addr: SocketAddr,
     /// The cluster it says it is in.
     pub cluster: Option<ClusterId>,
-    /// Whether it is there.
+    /// Its status in gossip.
     pub status: MemberStatus,
 }
 
@@ -59,13 +59,13 @@ pub struct Peer {
     pub is_voter: bool,
     /// Last log index that it is known to have.
     pub matched: u64,
-    /// It answered the leader of late; false where no leader asks.
+    /// It answered the leader recently. Always false on a server that does not lead.
     pub is_answering: bool,
-    /// Since it last answered the leader; none if it never did.
+    /// Time since it last answered the leader, if it ever did.
     pub last_answer: Option<Duration>,
 }
 
-/// The facts of one look.
+/// The inputs of one decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
     /// The leader that decides.
@@ -82,22 +82,22 @@ pub struct View {
     pub expected: Option<usize>,
     /// Learners that were healthy for the whole stabilisation time.
     pub stable: Vec<RaftId>,
-    /// Servers that an operator took out: they stay out for as long as they have their disk.
+    /// Servers that an operator removed. They stay out until their data directory is wiped.
     pub removed: BTreeSet<RaftId>,
-    /// What an operator wants.
+    /// The operator's settings.
     pub config: AutopilotConfig,
     /// Time between two heartbeats of the leader.
     pub heartbeat: Duration,
 }
 
-/// One thing to do.
+/// One change to the raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Duty {
-    /// Take the server in as a learner.
+    /// Add the server as a learner.
     Add(Server),
     /// Make a learner a voter.
     Promote(RaftId),
-    /// Reach a peer at the address it has now.
+    /// Update a peer's address.
     Update(Server),
     /// Take a peer out of the configuration.
     Remove {
@@ -111,18 +111,18 @@ pub enum Duty {
 /// Why a peer is taken out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// It said that it leaves, or was made to.
+    /// It left, voluntarily or through `force-leave`.
     Left,
     /// Another raft node has its name: its disk was wiped or its machine replaced.
     Replaced,
-    /// It is dead, and replaced or not needed. It is welcome when it comes back.
+    /// It is dead, and replaced or not needed. It may rejoin later.
     Dead,
     /// An operator took it out.
     Removed,
 }
 
 impl View {
-    /// The first duty that the facts ask for, if any.
+    /// The next change to make, if any.
     ///
     /// Removals come before additions, so that a replaced server's vote is gone before its
     /// successor is counted.

@@ -8,7 +8,7 @@ impl View {
         self.servers.iter().find(|server| server.raft_id == raft_id)
     }
 
-    /// Servers that are there and may belong to this cluster.
+    /// Live servers that are in this cluster or in none yet.
     fn alive(&self) -> impl Iterator<Item = &Server> {
         let is_ours = |server: &&Server| server.cluster.is_none_or(|other| other == self.cluster);
         self.servers
@@ -17,7 +17,7 @@ impl View {
             .filter(is_ours)
     }
 
-    /// Whether gossip holds a raft node of this cluster for alive.
+    /// Whether gossip sees this raft node alive.
     pub(super) fn is_alive(&self, raft_id: RaftId) -> bool {
         self.alive().any(|server| server.raft_id == raft_id)
     }
@@ -27,9 +27,9 @@ impl View {
     }
 }
 
-/// A peer goes when it left, or when an alive server has taken its name with another disk; the
-/// leader never removes itself for that. It goes when an operator said so, the leader too: whoever
-/// was asked may have ended between noting it and doing it.
+/// Removes a peer that left, or whose name a live server with another raft id now has; the leader
+/// never removes itself for these reasons. Also removes any peer, even the leader, whose removal by
+/// an operator is recorded: the server that recorded it may have crashed before carrying it out.
 pub(super) fn removal(view: &View) -> Option<Duty> {
     view.peers.iter().find_map(|peer| {
         let cause = if view.removed.contains(&peer.raft_id) {
@@ -39,7 +39,7 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
         } else {
             cause_of_removal(view, peer)?
         };
-        // Those that leave at the same time can still vote each other out, until they have ended.
+        // Servers that leave at the same time can commit each other's removal while they still run.
         let may_go = match cause {
             Cause::Left => goes_on(view, peer, |rest| is_leaving_yet_there(view, rest)),
             _ => keeps_quorum(view, peer),
@@ -59,7 +59,7 @@ fn keeps_quorum(view: &View, without: &Peer) -> bool {
     goes_on(view, without, |_| false)
 }
 
-/// As [`keeps_quorum`], where others count as well as those that gossip holds for alive.
+/// Like [`keeps_quorum`], but voters for which `counts` is true also count as alive.
 fn goes_on(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool {
     let rest = || {
         view.peers
@@ -70,7 +70,7 @@ fn goes_on(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool 
     rest().filter(is_there).count() * 2 > rest().count()
 }
 
-/// A voter that has said that it leaves, and waits to be taken out; the leader may be one.
+/// Whether a voter has announced its leave but still answers. This may be the leader itself.
 fn is_leaving_yet_there(view: &View, peer: &Peer) -> bool {
     let status = view.server(peer.raft_id).map(|server| server.status);
     let has_left = matches!(status, Some(MemberStatus::Leaving | MemberStatus::Left));
@@ -88,7 +88,7 @@ fn cause_of_removal(view: &View, peer: &Peer) -> Option<Cause> {
     successor.map(|_alive_with_another_disk| Cause::Replaced)
 }
 
-/// A peer is reached where its member is now; all addresses may change at once.
+/// Updates a peer's address to the one in gossip. All addresses may change at once.
 pub(super) fn update(view: &View) -> Option<Duty> {
     let moved = |server: &&Server| {
         view.peer(server.raft_id)
@@ -110,14 +110,14 @@ pub(super) fn addition(view: &View) -> Option<Duty> {
         .map(|server| Duty::Add(server.clone()))
 }
 
-/// A learner votes once it kept up for the whole stabilisation time; a dead voter goes when it is
-/// replaced or spare. Failures alone never make a cluster smaller than it was meant to be (demand
-/// study, P5), nor than an operator's `min_quorum`. A dead learner is worth nothing, and goes.
+/// Promotes a learner that has been healthy for the stabilisation time, and removes a dead voter
+/// that has a replacement or is surplus. Failures alone never shrink the cluster below
+/// `bootstrap_expect` or `min_quorum`. A dead learner needs no replacement to be removed.
 ///
-/// A quorum of an odd number of voters takes as many votes as one of the next even number. So when
-/// a dead voter goes for a learner, it goes while the number is odd and the learner comes while it
-/// is even: the votes that a quorum takes stay the same on the way. Where `min_quorum` forbids
-/// that order, the learner comes first.
+/// The order of a replacement keeps the quorum size constant. With an odd number of voters the dead
+/// voter is removed first (3, 2, 3 voters: always a quorum of 2). With an even number the learner
+/// is promoted first (4, 5, 4: always 3). If `min_quorum` forbids the removal, the learner is
+/// promoted first.
 pub(super) fn succession(view: &View) -> Option<Duty> {
     let peers = || view.peers.iter();
     let is_ready = |peer: &&Peer| view.stable.contains(&peer.raft_id) && view.is_healthy(peer);
@@ -150,7 +150,7 @@ fn dead_voter(view: &View, has_successor: bool) -> Option<RaftId> {
     (may_go && alive * 2 > count).then_some(dead.raft_id)
 }
 
-/// Neither gossip nor raft hears of it: either alone may be slow, or cut off.
+/// A peer is dead only if both gossip and raft have lost it: either alone may be slow or cut off.
 fn is_dead(view: &View, peer: &Peer) -> bool {
     let is_seen = view
         .server(peer.raft_id)

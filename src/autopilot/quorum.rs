@@ -1,4 +1,4 @@
-//! Whether enough voters are there for a leader, and if not, whom it takes.
+//! Whether enough voters are available to elect a leader and, if not, which are missing.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::fmt;
 use super::{Peer, Server};
 use crate::types::{MemberStatus, RaftId};
 
-/// How many names a sentence spells out before it counts the rest.
+/// How many names a message lists; the rest are only counted.
 const NAMES_SHOWN: usize = 8;
 
 /// Too many voters are missing: there is no leader until some of them are back with their disks.
@@ -30,15 +30,16 @@ pub struct Missing {
 /// What is known of a voter that is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Absence {
-    /// It is not there; its disk may be well.
+    /// Gossip does not see it alive. Its data may be intact.
     Silent,
     /// Gossip sees it, and its server port does not answer: it hangs, or its port is shut.
     Deaf,
-    /// An agent of its name is there with another disk: this one's data is probably gone.
+    /// An agent with its name has another raft id, so this voter's data is probably gone.
     OtherDisk,
 }
 
-/// Who is missing, if the voters that gossip sees and that are not `deaf` are no majority.
+/// The missing voters, if the available voters are not a majority. A voter is available if gossip
+/// sees it alive and it is not in `deaf`, the servers whose server port does not answer.
 pub fn quorum_lost(
     peers: &[Peer],
     servers: &[Server],

@@ -1,4 +1,4 @@
-//! Remembers since when each server has been as healthy, or as ill, as it is now.
+//! Tracks how long each server has been healthy or unhealthy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,14 +6,15 @@ use std::time::Duration;
 use super::ServerHealth;
 use crate::types::RaftId;
 
-/// Since when each server has been as it is. Time comes from the caller, from one monotonic clock.
+/// When each server's health last changed. The caller supplies times from one monotonic clock.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stability {
     servers: BTreeMap<RaftId, (bool, Duration)>,
 }
 
 impl Stability {
-    /// Takes note of who is healthy now; who changed starts over, who is gone is forgotten.
+    /// Records the current health. A change restarts a server's timer; unlisted servers are
+    /// forgotten.
     pub fn observe(&mut self, now: Duration, health: &[ServerHealth]) {
         let entry = |server: &ServerHealth| {
             let id = server.raft_id;
@@ -24,7 +25,7 @@ impl Stability {
         self.servers = health.iter().map(entry).collect();
     }
 
-    /// Who has been healthy for at least so long.
+    /// The servers that have been healthy for `at_least` or longer.
     pub fn stable(&self, now: Duration, at_least: Duration) -> Vec<RaftId> {
         let is_stable = |(is_healthy, since): &(bool, Duration)| {
             *is_healthy && now.saturating_sub(*since) >= at_least
@@ -36,7 +37,7 @@ impl Stability {
             .collect()
     }
 
-    /// Since when a server has been as it is.
+    /// When a server's health last changed.
     pub fn since(&self, id: RaftId) -> Option<Duration> {
         self.servers.get(&id).map(|(_, since)| *since)
     }

@@ -1,4 +1,4 @@
-//! Who is taken in, promoted, followed to a new address, and kept out.
+//! Which servers are added, promoted, updated to a new address, or kept out.
 
 use super::*;
 

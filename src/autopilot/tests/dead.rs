@@ -1,4 +1,4 @@
-//! When the dead are taken out, and when they stay.
+//! When dead servers are removed, and when they stay.
 
 use super::*;
 
@@ -58,7 +58,7 @@ fn a_dead_voter_stays_while_too_few_of_the_others_are_seen_alive() {
     let mut view = mourning(5, 1, 0);
     view.expected = Some(4);
     assert!(matches!(view.duty(), Some(Duty::Remove { .. })));
-    // Raft still hears two that gossip has given up.
+    // Two servers have failed in gossip but still answer raft.
     for n in [2, 3] {
         view.servers[n].status = MemberStatus::Failed;
     }

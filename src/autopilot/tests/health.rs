@@ -1,4 +1,4 @@
-//! Who is healthy and for how long, how many may fail, and what is told of a lost quorum.
+//! Server health, stability, failure tolerance and the report of a lost quorum.
 
 use super::*;
 

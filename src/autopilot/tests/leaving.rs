@@ -1,4 +1,4 @@
-//! Who is taken out because it left or because an operator said so.
+//! Removal of servers that left or that an operator removed.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The duties of a leader, and what is told of the servers, as tables of views.
+//! Table-driven tests of the leader's decisions and health reports.
 
 mod arriving;
 mod dead;
@@ -53,7 +53,7 @@ fn a_calm_cluster_asks_for_nothing() {
     assert_eq!(calm().duty(), None);
 }
 
-/// `voters` servers of which the last `dead` are dead, and so many ready learners.
+/// `voters` servers of which the last `dead` are dead, and `learners` ready learners.
 fn mourning(voters: u8, dead: u8, learners: u8) -> View {
     let mut view = calm();
     view.expected = Some(voters.into());
@@ -70,7 +70,7 @@ fn mourning(voters: u8, dead: u8, learners: u8) -> View {
     view
 }
 
-/// Does every duty; gives how the number of voters went, and the view at the end.
+/// Applies changes until none is left. Returns the sequence of voter counts and the final view.
 fn carried_out(mut view: View) -> (Vec<usize>, View) {
     let mut course = Vec::new();
     while let Some(duty) = view.duty() {
