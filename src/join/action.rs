@@ -1,4 +1,4 @@
-//! What the driver is asked to do. Imperative: do it.
+//! The actions that the engine asks its driver to perform.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::types::Address;
 
 use super::{Ended, Reason, SourceId};
 
-/// What came of one event, in the order in which it is to be begun.
+/// The actions that result from one event, in the order to start them.
 pub type Actions = Vec<Action>;
 
 /// One thing to do.
@@ -17,7 +17,7 @@ pub enum Action {
     Resolve {
         /// The source.
         source: SourceId,
-        /// To be handed back.
+        /// Must be returned with the resulting event.
         token: Token,
     },
     /// Try the addresses, each within a deadline, and report [`Joined`](super::Event::Joined) or
@@ -25,19 +25,19 @@ pub enum Action {
     Join {
         /// The source that listed them.
         source: SourceId,
-        /// To be handed back.
+        /// Must be returned with the resulting event.
         token: Token,
-        /// Where others may be; in the order of the answer, each once, at least one.
+        /// The addresses to try, in the source's order. Not empty, and without duplicates.
         addresses: Vec<Address>,
-        /// All is well: an address at which gossip sees a member alive counts as reached and is
-        /// left alone. Else every one is tried, since the member list may be wrong.
+        /// Skip addresses of live members and count them as reached. Set only while the cluster is
+        /// healthy; otherwise the member list may be wrong, so every address is tried.
         spare_members: bool,
     },
     /// Report [`Woke`](super::Event::Woke) after a time drawn evenly from the window.
     Sleep {
-        /// To be handed back.
+        /// Must be returned with the resulting event.
         token: Token,
-        /// From when to when.
+        /// The shortest and longest sleep.
         window: Window,
     },
     /// Log and count this.
@@ -46,14 +46,14 @@ pub enum Action {
     GiveUp(Outcome),
 }
 
-/// Names one attempt of a source, with the sleep that follows it, or one refresh. Of each owner at
-/// most one is awaited; an answer under any other token, or of another kind than is awaited, has
-/// no effect, so nothing needs to be cancelled.
+/// Identifies one attempt of a source, including the sleep after it, or one refresh. The engine
+/// awaits at most one token per source and one for the refresh. It ignores events with any other
+/// token or of an unexpected kind, so nothing needs to be cancelled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Token {
-    /// Whose work; none is the refresh while the engine rests.
+    /// The source; `None` for the periodic refresh.
     pub(super) source: Option<SourceId>,
-    /// Counts the attempts of one owner.
+    /// A sequence number, counted separately for each source and for the refresh.
     pub(super) number: u64,
 }
 
@@ -63,7 +63,7 @@ impl Token {
         self.source
     }
 
-    /// The token that follows in the count of the same owner.
+    /// The next token of the same source or refresh.
     #[must_use]
     pub(super) const fn next(self) -> Self {
         Self {
@@ -91,7 +91,7 @@ pub enum Notice {
         source: SourceId,
         /// Addresses other than this agent's own.
         count: usize,
-        /// It was read to its end.
+        /// The answer is complete.
         complete: bool,
     },
     /// Other agents took part in a join.
@@ -101,7 +101,7 @@ pub enum Notice {
         /// How many.
         count: usize,
     },
-    /// An attempt came to nothing; there will be another.
+    /// An attempt failed; there will be another.
     Failed {
         /// The source.
         source: SourceId,
@@ -110,13 +110,13 @@ pub enum Notice {
         /// Why.
         reason: Reason,
     },
-    /// An attempt came to nothing, and the source is not tried again.
+    /// An attempt failed, and the source is not tried again.
     Ended {
         /// The source.
         source: SourceId,
         /// What ended it.
         ended: Ended,
-        /// Why the last attempt came to nothing.
+        /// Why the last attempt failed.
         reason: Reason,
     },
     /// The engine rests: joined, and a leader is known.
@@ -128,10 +128,10 @@ pub enum Notice {
 /// What began a new round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
-    /// The slow refresh while the engine rests: the sources that cost little, and one that costs
-    /// calls, in turn.
+    /// The periodic refresh of an idle engine. It queries the cheap sources, and one API source in
+    /// rotation.
     Refresh,
-    /// A source says something else than before: this source alone.
+    /// A source's content changed. Only that source is queried.
     Changed(SourceId),
     /// No leader for ten seconds.
     LeaderLost,
@@ -139,7 +139,7 @@ pub enum Waker {
     Isolated,
     /// Too few members.
     BelowFloor,
-    /// An operator.
+    /// An operator's request.
     Asked,
 }
 
@@ -150,7 +150,7 @@ pub enum Outcome {
     Told,
     /// Nothing was ever joined, and every source has ended.
     Exhausted,
-    /// A source that may fail only later failed at its first attempt.
+    /// A `Once` source failed its first attempt.
     OnceFailed {
         /// The source.
         source: SourceId,

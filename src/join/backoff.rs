@@ -1,27 +1,26 @@
-//! How long to sleep, as windows that the driver draws in.
+//! Backoff times, as ranges from which the driver picks at random.
 //!
-//! Full jitter: from nothing to a cap that doubles. It spreads a crowd that failed together over
-//! the whole window and costs the fewest calls (M. Brooker, "Exponential Backoff And Jitter",
-//! AWS Architecture Blog, 2015).
+//! Full jitter: from zero to a cap that doubles. It spreads agents that failed together over the
+//! whole window and costs the fewest calls (M. Brooker, "Exponential Backoff And Jitter", AWS
+//! Architecture Blog, 2015).
 
 use std::time::Duration;
 
 use super::{Policy, Retry, Window};
 
-/// The cap after the first attempt. Chosen: servers that start together are a fraction of a second
-/// apart.
+/// The cap after the first attempt. Servers that start together are a fraction of a second apart.
 const FIRST: Duration = Duration::from_millis(250);
 
-/// The longest pause after an attempt that worked while others are awaited to found a cluster with.
-/// Chosen: a cluster shall have a leader within 5 s after the last of its founders is to be seen,
-/// and the founding takes its part of that.
+/// The longest pause after a successful lookup while waiting for servers to bootstrap with. A
+/// cluster should have a leader within 5 s of its last server being listed, and the bootstrap needs
+/// part of that.
 const SOON: Duration = Duration::from_secs(3);
 
-/// How many such pauses a source gets: about five minutes of them. Chosen: longer than the machines
-/// of one cluster take to come up, and then a vendor is called as seldom as by anybody else.
+/// How many short pauses a source gets: about five minutes' worth, longer than a cluster's machines
+/// take to start. After that the normal backoff limits the API calls.
 pub(super) const SOON_COUNT: u32 = 200;
 
-/// The window after an attempt that worked, while others are awaited to found a cluster with.
+/// The window after a successful lookup while waiting for servers to bootstrap with.
 pub(super) fn soon(policy: &Policy, attempt: u32) -> Window {
     let window = after_attempt(policy, attempt, Retry::Soon);
     Window {
@@ -30,13 +29,13 @@ pub(super) fn soon(policy: &Policy, attempt: u32) -> Window {
     }
 }
 
-/// The window after an attempt, which counts from 1, that shall be followed by another.
+/// The window before the retry of an attempt. Attempts count from 1.
 pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let doublings = attempt.saturating_sub(1);
     let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);
     let cap = FIRST.saturating_mul(factor).min(policy.interval);
     let from = match retry {
-        // `Never` does not come here; were it to, a pause is the harmless answer.
+        // `Never` is handled by the caller; a pause would be harmless anyway.
         Retry::Never | Retry::Backoff | Retry::Soon => Duration::ZERO,
         Retry::After(pause) => pause,
     };
@@ -46,8 +45,9 @@ pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Wind
     }
 }
 
-/// As [`after_attempt`], where the attempts are counted: from the interval on the whole of it passes, so
-/// that N attempts last N intervals. The quick ones before have spread a crowd.
+/// Like [`after_attempt`], for when `retry_max` applies. Once the cap reaches the interval there is
+/// no jitter, so that N attempts last N intervals. The earlier quick attempts have already spread
+/// the agents out.
 pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let window = after_attempt(policy, attempt, retry);
     let is_grown = window.to.saturating_sub(window.from) >= policy.interval;
@@ -64,9 +64,8 @@ pub(super) fn quick_attempts(interval: Duration) -> u32 {
     u32::try_from(quick).unwrap_or(u32::MAX)
 }
 
-/// The window between two rounds while all is well. Never less than the time, which bounds the
-/// calls; up to two fifths more, so that agents that started together drift apart within a few
-/// rounds. Chosen.
+/// The window between two refreshes. At least the refresh interval, which limits API calls, and up
+/// to 40% more, so that agents that started together drift apart within a few rounds.
 pub(super) fn refresh(policy: &Policy) -> Window {
     let fifth = policy.refresh.checked_div(5).unwrap_or_default();
     Window {
@@ -75,7 +74,7 @@ pub(super) fn refresh(policy: &Policy) -> Window {
     }
 }
 
-/// How many refreshes pass while an answer stays true. No refresh comes sooner than
+/// How many refreshes pass while an answer stays valid. No refresh comes sooner than
 /// [`Policy::refresh`] after the one before, so counting them needs no clock.
 pub(super) fn refreshes_within(policy: &Policy, fresh_for: Duration) -> u32 {
     let Some(last) = fresh_for.checked_sub(Duration::from_nanos(1)) else {

@@ -1,4 +1,4 @@
-//! What the driver reports. Past tense: it happened.
+//! The events that the driver reports to the engine.
 
 use std::time::Duration;
 
@@ -6,8 +6,7 @@ use crate::types::Address;
 
 use super::{Reason, SourceId, Token};
 
-/// Something that happened. An answer names the work it belongs to by its token; one whose work is
-/// no longer awaited (late, or given twice) has no effect.
+/// An event. A result carries the token of its action; late and duplicate results are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
     /// The agent is up; begin. Only the first has an effect.
@@ -23,10 +22,9 @@ pub enum Event {
     Joined {
         /// The work that was asked for.
         token: Token,
-        /// Addresses, as they were handed over, at which another agent took part. Empty: not a
-        /// join.
+        /// The action's addresses at which another agent was joined. If empty, the join failed.
         reached: Vec<Address>,
-        /// Addresses, as they were handed over, that turned out to be this agent's own.
+        /// The action's addresses that turned out to be this agent's own.
         own: Vec<Address>,
     },
     /// No address of a [`Join`](super::Action::Join) could be tried to the end, or all failed and
@@ -43,16 +41,17 @@ pub enum Event {
     LeaderKnown,
     /// No leader has been known for ten seconds.
     LeaderLost,
-    /// Gossip sees another member alive, whoever of the two joined the other.
+    /// Gossip sees another member alive, whichever side started the join.
     Met,
     /// Gossip sees no other member alive any more.
     Isolated,
-    /// The number of members, or of servers, fell under the floor. Report each fall once: it
-    /// starts one round over all sources.
+    /// The number of members, or of servers, fell below the expected minimum. Report each fall
+    /// once: it starts one round over all sources.
     BelowFloor,
     /// An operator wants a round now.
     Asked,
-    /// What a source says is known to be other than at its last attempt, such as that of a file.
+    /// A source's content has changed since its last attempt, for example because its file was
+    /// edited.
     Changed(SourceId),
     /// The agent stops or leaves.
     Stop,
@@ -61,16 +60,15 @@ pub enum Event {
 /// All that the engine needs of an answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Found {
-    /// Where others may be, ports filled in, without this agent's own addresses as far as the
+    /// The addresses to try, ports filled in, without this agent's own addresses as far as the
     /// driver knows them.
     pub addresses: Vec<Address>,
     /// The answer also had an address of this agent, which the driver took out.
     pub has_own: bool,
-    /// The source was read to its end. An answer with gaps is tried all the same, but it is no
-    /// ground for founding a cluster.
+    /// The answer is complete. An incomplete answer is still tried, but the bootstrap does not rely
+    /// on it.
     pub complete: bool,
-    /// How long it stays true by the word of who gave it: while all is well nobody asks again
-    /// sooner. None if nobody said.
+    /// The answer's TTL, if it has one. A healthy agent does not query the source again sooner.
     pub fresh_for: Option<Duration>,
 }
 
@@ -90,10 +88,10 @@ pub enum Retry {
     Never,
     /// After a backoff.
     Backoff,
-    /// After a backoff, or sooner if others are awaited to found a cluster with
-    /// ([`Policy::founds`](super::Policy::founds)): what was asked works, and may have more to
-    /// say in a moment.
+    /// After a backoff, or sooner while waiting for servers to bootstrap with
+    /// ([`Policy::founds`](super::Policy::founds)): the source works, and may list more addresses
+    /// in a moment.
     Soon,
-    /// After a backoff that begins once this has passed, by the vendor's word.
+    /// After this delay, which the provider requested, plus a backoff.
     After(Duration),
 }

@@ -1,8 +1,8 @@
-//! What the sources have shown so far: the ground on which founding counts who could be a server
-//! (page "One cluster").
+//! What the sources have listed so far. The [bootstrap](crate::docs::one_cluster) uses this to
+//! count the servers that may exist.
 //!
-//! Counts nothing itself and never forgets to the agent's advantage: a failed look-up takes no
-//! address away, and an answer with gaps adds to a complete one but does not replace it.
+//! It errs towards more servers: a failed lookup removes no address, and an incomplete answer adds
+//! to the last complete answer instead of replacing it.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ pub struct Evidence {
     /// Addresses other than this agent's own: those of its last complete answer, and of the last
     /// one with gaps if that came later.
     pub listed: BTreeSet<Address>,
-    /// Those of them at which another agent took part in a join, whichever source led there.
+    /// The listed addresses at which another agent was joined, through any source.
     pub reached: BTreeSet<Address>,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
     /// The last answer with gaps since the complete one.
     partial: BTreeSet<Address>,
-    /// An address of this agent was in the last answer, or answered to one of its addresses.
+    /// The last answer listed this agent, or one of its addresses turned out to lead to this agent.
     has_own: bool,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Contacts {
 }
 
 impl Contacts {
-    /// Notes what a join came to; an address counts as what it was last found to be.
+    /// Records the result of a join. The latest result for an address wins.
     pub(super) fn note(&mut self, reached: Vec<Address>, own: Vec<Address>) {
         for address in &reached {
             self.own.remove(address);

@@ -1,7 +1,7 @@
 //! The retry-join engine: when to look for peers, when to rest, when to begin again, and when to
 //! give up.
 //!
-//! It decides; a driver does. The driver hands over each [`Event`] as it happens, carries out the
+//! The engine only decides. The driver hands over each [`Event`] as it happens, carries out the
 //! [`Action`]s that come back, and owns everything that is not decided here: clock, randomness,
 //! sockets, look-ups, their deadlines, logs.
 //!
@@ -24,13 +24,14 @@
 //!
 //! It differs from Consul's retry joiner on purpose:
 //!
-//! - One's own address is not a join, so an agent that found only itself keeps looking. As such an
-//!   agent is content in Consul, its source is never exhausted nor fatal here either.
-//! - It rests instead of ending, looks again slowly, and at once when the cluster is lost. While it
-//!   rests no two calls of APIs are closer than [`Policy::refresh`], and no source is asked before
-//!   its last answer may have changed; addresses at which a member is alive are left alone.
-//! - A server that awaits others to found a cluster with looks again within seconds of an attempt that
-//!   worked, however long it has waited, within bounds ([`Policy::founds`]).
+//! - Reaching the agent's own address is not a join, so an agent that found only itself keeps
+//!   looking. Consul would count that as success, so such a source is never exhausted or fatal
+//!   here.
+//! - After joining it rests instead of ending: it refreshes periodically, and at once when the
+//!   cluster is lost. While it rests, API calls are at least [`Policy::refresh`] apart, no source
+//!   is queried before its last answer expires, and addresses of live members are skipped.
+//! - A server that waits for others to bootstrap with repeats a successful lookup within seconds
+//!   instead of backing off, a limited number of times ([`Policy::founds`]).
 //! - Sources run side by side, each with its own count and backoff.
 
 #![warn(

@@ -1,30 +1,28 @@
-//! The numbers of retry-join.
+//! The intervals and limits of retry-join.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::backoff;
 
-/// The longest backoff of a server that belongs to a cluster. Chosen: where every address of a
-/// cluster changed, it is back within a quarter of a minute of the list that says so, elections and
-/// all; a handful of servers that ask this often is little for any API.
+/// The longest backoff of a server that belongs to a cluster. If all addresses change, the cluster
+/// has a leader again within 15 s of the source listing them. A few servers polling at this rate
+/// are a small load for any API.
 const MEMBER: Duration = Duration::from_secs(10);
 
-/// How patient the engine is.
+/// How often and for how long the engine retries.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Policy {
-    /// The longest backoff, `retry_interval`. Default 30 s, as in Consul. Less finds late
-    /// peers sooner and calls vendors' APIs more often.
+    /// The longest backoff, `retry_interval`. Default 30 s, as in Consul. A smaller value finds
+    /// late peers sooner and calls vendors' APIs more often.
     pub interval: Duration,
-    /// `retry_max`: N gives N + 1 attempts for each source, as in Consul; none is
-    /// endless, the default, for which Consul writes 0. Counts only until the agent has joined
-    /// for the first time.
+    /// `retry_max`: N gives N + 1 attempts for each source, as in Consul; `None`, the default, is
+    /// unlimited (0 in Consul). Counts only until the agent has joined for the first time.
     pub retry_max: Option<NonZeroU32>,
-    /// This agent is a server that shall found a cluster with others and is in none. Until it hears
-    /// of a leader it waits for no more than 3 s after an attempt that worked, 200 times at most.
-    /// Default: no.
+    /// This agent is a server that waits to bootstrap a cluster with others. Until it knows a
+    /// leader, it pauses at most 3 s after a successful lookup, up to 200 times. Default false.
     pub founds: bool,
-    /// Least time between two calls of APIs while all is well. Default 5 min.
+    /// The minimum time between API calls while the cluster is healthy. Default 5 min.
     pub refresh: Duration,
 }
 
@@ -40,10 +38,10 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// The policy of an operator who wrote `retry_interval` and `retry_max` with Consul in mind.
+    /// The policy for `retry_interval` and `retry_max`, with the meaning they have in Consul.
     ///
-    /// The N attempts are `interval` apart. The quick ones before the backoff has grown to the interval
-    /// come on top, so that the agent is never less patient than was asked for.
+    /// The N attempts are `interval` apart. The quick ones before the backoff has grown to the
+    /// interval are extra, so that the agent never gives up sooner than configured.
     pub fn configured(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
         let retry_max = retry_max.map(|max| max.saturating_add(backoff::quick_attempts(interval)));
         Self {
@@ -53,15 +51,15 @@ impl Policy {
         }
     }
 
-    /// The policy of an agent of which [`Self::founds`] is true or not.
+    /// Sets [`Self::founds`].
     #[must_use]
     pub const fn founding(self, founds: bool) -> Self {
         Self { founds, ..self }
     }
 
-    /// [`Self::configured`] for a server that belongs to a cluster already. While it finds nobody the
-    /// cluster may be without a leader, and all may have moved, so it looks more often; its attempts
-    /// are as many more, so that it is no less patient.
+    /// [`Self::configured`] for a server that belongs to a cluster already. It retries more often,
+    /// because all servers may have moved and have no leader until they find each other. The
+    /// attempt limit grows in proportion, so it does not give up sooner.
     pub fn of_member(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
         let shortened = interval.min(MEMBER);
         let times = interval.as_millis().div_ceil(MEMBER.as_millis()).max(1);

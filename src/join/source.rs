@@ -5,7 +5,7 @@
 use super::evidence::Listing;
 use super::{Action, Reason, Token};
 
-/// The place of a source in the list that the engine was made with, from 0.
+/// The index of a source in the list that the engine was made with, from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SourceId(pub u16);
 
@@ -22,10 +22,9 @@ pub enum Kind {
 /// What asking a source costs others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
-    /// Nothing, or questions to name servers, whose answers say how long they stay true: while all
-    /// is well it is asked at each refresh.
+    /// Free, or DNS queries, whose answers have a TTL. Queried at every refresh at which it is due.
     Light,
-    /// Calls of an API: while all is well one such source is asked at each refresh, in turn.
+    /// API calls. Such sources take turns, one per refresh.
     Call,
 }
 
@@ -39,7 +38,7 @@ pub struct Manner {
 }
 
 impl From<Kind> for Manner {
-    /// Of the dearest cost.
+    /// Assumes the higher cost.
     fn from(kind: Kind) -> Self {
         Self {
             kind,
@@ -51,7 +50,7 @@ impl From<Kind> for Manner {
 /// What a source is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Activity {
-    /// Nothing: not begun, or content.
+    /// Not started, or done for this round.
     Idle,
     /// It is being resolved.
     Resolving {
@@ -81,7 +80,7 @@ pub enum Activity {
 /// Why a source is not tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ended {
-    /// It failed as often as it may before anything was joined. A new round begins it anew.
+    /// It used up its attempts before the first join. A new round restarts it.
     Exhausted,
     /// It cannot work before the configuration is changed.
     Misconfigured,
@@ -96,11 +95,11 @@ pub struct Source {
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
     pub(super) listing: Listing,
-    /// Pauses that may yet be short because others are awaited.
+    /// How many short pauses remain while waiting for servers to bootstrap with.
     soon_left: u32,
     /// The attempt of this round that was last followed by a short pause; 0 if none was.
     soon_after: u32,
-    /// Refreshes that pass it over, because its last answer stays true beyond them.
+    /// How many refreshes to skip because the last answer is still valid.
     fresh: u32,
     token: Token,
 }
@@ -129,7 +128,7 @@ impl Source {
         self.activity
     }
 
-    /// Why its last attempt came to nothing; none if it did not.
+    /// Why its last attempt failed, if it did.
     pub const fn last_failure(&self) -> Option<Reason> {
         self.last_failure
     }
@@ -151,7 +150,7 @@ impl Source {
         self.token
     }
 
-    /// Begins an attempt, under a token that none before it had.
+    /// Starts an attempt with a new token.
     #[must_use]
     pub(super) const fn resolve(&mut self, attempt: u32) -> Action {
         self.token = self.token.next();
@@ -176,7 +175,7 @@ impl Source {
         has_one
     }
 
-    /// A leader is known: from now on nobody is awaited.
+    /// Stops the short pauses, because a leader is known.
     pub(super) const fn end_soon(&mut self) {
         self.soon_left = 0;
     }
@@ -186,19 +185,19 @@ impl Source {
         attempt.saturating_sub(self.soon_after)
     }
 
-    /// Notes for how many refreshes its answer stays true.
+    /// Notes for how many refreshes its answer stays valid.
     pub(super) const fn keep_for(&mut self, refreshes: u32) {
         self.fresh = refreshes;
     }
 
-    /// A refresh has come: says whether it may have news for this source, or passes it over.
+    /// Counts a refresh and returns whether this source is due.
     pub(super) const fn take_refresh(&mut self) -> bool {
         let is_due = self.fresh == 0;
         self.fresh = self.fresh.saturating_sub(1);
         is_due
     }
 
-    /// It has not made one whole attempt in this round.
+    /// Whether its first attempt of this round is still running.
     pub(super) const fn is_unheard(&self) -> bool {
         matches!(
             self.activity,

@@ -1,4 +1,4 @@
-//! One attempt of one source: resolve, join, and what its end leads to.
+//! One attempt of one source: resolve, join, and handle the result.
 
 use std::collections::BTreeSet;
 
@@ -73,8 +73,8 @@ impl Engine {
         self.forget_unlisted();
     }
 
-    /// How many refreshes an answer outlasts. One with gaps is asked for again at the next: what
-    /// is missing has said of itself nothing.
+    /// How many refreshes an answer stays valid for. Zero for an incomplete answer, because the
+    /// missing part has no TTL.
     fn refreshes_of(&self, found: &Found) -> u32 {
         let fresh_for = found.fresh_for.filter(|_| found.complete);
         fresh_for.map_or(0, |time| backoff::refreshes_within(&self.policy, time))
@@ -139,11 +139,11 @@ impl Engine {
         }
     }
 
-    /// Ends an attempt that came to nothing: of the agent, of the source, or until the next one.
+    /// Handles a failed attempt: stops the engine, ends the source, or schedules a retry.
     ///
-    /// A source that lists this agent itself is neither fatal nor ever exhausted. Consul takes
-    /// one's own address for a join, so a first server that lists itself, or itself among others that
-    /// are still to come, stays up there however long it takes.
+    /// A source that lists this agent is never fatal or exhausted. Consul counts reaching its own
+    /// address as a join, so a first server that lists itself waits indefinitely for the others.
+    /// Ours must too.
     fn fail(&mut self, id: SourceId, attempt: u32, failure: Failure, actions: &mut Actions) {
         let is_used_up = !self.was_joined && self.policy.is_used_up(attempt);
         let Some(source) = self.source_mut(id) else {
@@ -182,10 +182,10 @@ impl Engine {
         self.pause(id, attempt, failure.retry, actions);
     }
 
-    /// Sleeps until the next attempt, unless there need be none in this round.
+    /// Schedules the next attempt, unless this round needs no more.
     fn pause(&mut self, id: SourceId, attempt: u32, retry: Retry, actions: &mut Actions) {
         let is_content = self.is_content();
-        // Attempts that are counted are not spent in haste.
+        // Short pauses would use up `retry_max` too quickly.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
         let policy = self.policy.clone();
         let Some(source) = self.source_mut(id) else {
@@ -241,7 +241,7 @@ impl Engine {
 }
 
 impl Failure {
-    /// What another attempt may cure.
+    /// A transient failure.
     const fn passing(reason: Reason) -> Self {
         Self {
             reason,

@@ -1,4 +1,4 @@
-//! The machine itself: one entry point, every (phase, event) spelled out.
+//! The state machine: one entry point, which handles every pair of phase and event explicitly.
 //!
 //! `round` begins and ends rounds over the sources, `attempt` moves one source through an attempt.
 
@@ -18,21 +18,21 @@ pub struct Engine {
     phase: Phase,
     sources: Vec<Source>,
     contacts: Contacts,
-    /// Another member is known to be alive, or took part in a join and none was missed since.
+    /// Another member is alive, or a join succeeded and this agent has not been isolated since.
     is_joined: bool,
     /// `is_joined` was true at some time.
     was_joined: bool,
     is_leader_known: bool,
     /// The token of the last refresh.
     last_refresh: Token,
-    /// The place of the source whose turn to be called the next refresh is.
+    /// Index of the API source that is first in turn at the next refresh.
     turn: usize,
 }
 
 /// What the engine as a whole is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Phase {
-    /// Not begun; facts are noted.
+    /// Not started yet. Events only update what the engine knows.
     New,
     /// Looking for others, or for a leader.
     Seeking,
@@ -47,7 +47,7 @@ pub enum Phase {
 
 impl Engine {
     /// Makes an engine that has not begun. A source's place in the list is its [`SourceId`].
-    /// Sources beyond 65,536 are not looked at; the configuration refuses long before.
+    /// Sources beyond 65,536 are ignored; the configuration's limit is far lower.
     pub fn new(policy: Policy, sources: impl IntoIterator<Item = impl Into<Manner>>) -> Self {
         let numbered = (0..=u16::MAX).zip(sources);
         let soon_left = if policy.founds {
@@ -73,7 +73,7 @@ impl Engine {
         }
     }
 
-    /// Takes what happened; gives what to do.
+    /// Handles an event and returns the actions to perform.
     #[must_use]
     pub fn handle(mut self, event: Event) -> (Self, Actions) {
         let mut actions = Actions::new();
@@ -96,8 +96,8 @@ impl Engine {
         &self.sources
     }
 
-    /// Why the agent is not content; none while the engine rests or is stopped. Of several sources
-    /// that failed, the first one's reason is given; [`Engine::sources`] has each.
+    /// Why the agent is still searching; none while the engine rests or is stopped. Of several
+    /// sources that failed, the first one's reason is given; [`Engine::sources`] has each.
     pub fn reason(&self) -> Option<Reason> {
         match self.phase {
             Phase::Resting { .. } | Phase::Stopped(_) => return None,

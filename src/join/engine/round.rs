@@ -6,23 +6,22 @@ use super::super::{
 use super::{Engine, Phase};
 
 impl Engine {
-    /// Begins a round over all sources. One that is at work goes on with it.
+    /// Starts a round over all sources. Attempts in progress continue.
     pub(super) fn wake(&mut self, waker: Waker, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(waker)));
         self.begin_all(actions);
     }
 
-    /// Begins every source that is not at work.
+    /// Starts every source that has no attempt in progress.
     pub(super) fn begin_all(&mut self, actions: &mut Actions) {
         for place in 0..self.sources.len() {
             self.begin(place, actions);
         }
     }
 
-    /// Begins a round over the sources whose last answer may no longer be true. Of those that cost
-    /// calls only one, in turn: while all is well an agent calls once per refresh, however many
-    /// such sources it has.
+    /// Starts a round over the sources whose last answer may have expired. API sources take turns,
+    /// so a healthy agent queries one per refresh, however many it has.
     pub(super) fn refresh(&mut self, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));
@@ -46,8 +45,7 @@ impl Engine {
         }
     }
 
-    /// Begins a source that has something new to say; one that is at work or has ended for good
-    /// is left as it is.
+    /// Starts a source whose content changed, unless it is busy or has ended permanently.
     pub(super) fn on_changed(&mut self, id: SourceId, actions: &mut Actions) {
         let place = usize::from(id.0);
         if self.sources.get(place).is_some_and(Source::is_startable) {
@@ -57,11 +55,11 @@ impl Engine {
         }
     }
 
-    /// Rests, gives up, or lets the sources go on, as the facts are now.
+    /// Decides whether to rest, give up or keep trying.
     ///
-    /// To rest takes three things: joined, a leader known, and no source that was not heard in
-    /// this round. The third keeps the first quick success from hiding what a slower source knows;
-    /// every source has a deadline, so it is a matter of time.
+    /// The engine rests once it has joined, knows a leader, and every source has completed an
+    /// attempt in this round. The last condition keeps a quick success from hiding what a slower
+    /// source knows. It is always met eventually, because attempts have deadlines.
     pub(super) fn settle(&mut self, actions: &mut Actions) {
         if self.phase != Phase::Seeking {
             return;
@@ -86,16 +84,16 @@ impl Engine {
         self.is_joined && self.is_leader_known
     }
 
-    /// Nothing was ever joined and nothing is left to try, by an operator who set a limit. Without
-    /// a limit the agent stays, as in Consul: others may join it.
+    /// Whether to give up: the agent never joined, all sources have ended, and `retry_max` is set.
+    /// Without `retry_max` the agent keeps running, as in Consul, because others may join it.
     fn is_hopeless(&self) -> bool {
         let has_sources = !self.sources.is_empty();
         let are_ended = self.sources.iter().all(Source::is_ended);
         !self.was_joined && self.policy.retry_max.is_some() && has_sources && are_ended
     }
 
-    /// Notes that there are others. From the first time on no source is limited any more, so those
-    /// that had used up their attempts begin again.
+    /// Records a join. After the first join `retry_max` no longer applies, so exhausted sources
+    /// restart.
     pub(super) fn note_joined(&mut self, actions: &mut Actions) {
         self.is_joined = true;
         if std::mem::replace(&mut self.was_joined, true) {

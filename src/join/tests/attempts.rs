@@ -8,8 +8,8 @@ type Awaited = (usize, u64);
 /// An activity's name, an engine whose first source is in it, and what that source awaits.
 type Row = (&'static str, Engine, Option<Awaited>);
 
-/// Two sources in a round in which the first is in every activity in turn. With each, the answer
-/// that is awaited: how it is given, and its number.
+/// Engines with two sources, one for each activity of the first source, with the kind and token
+/// number of the awaited event.
 fn every_activity() -> Vec<Row> {
     let two = || engine(&[Kind::Retry, Kind::Retry], 0);
     let resolving = after(two(), [Event::Started]);
@@ -27,7 +27,7 @@ fn every_activity() -> Vec<Row> {
     ]
 }
 
-/// The answers to the three kinds of work; the second in both its forms.
+/// The result events of resolve, join (success and failure) and sleep.
 fn answers(token: Token) -> [Vec<Event>; 3] {
     [
         vec![

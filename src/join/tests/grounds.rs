@@ -1,4 +1,4 @@
-//! What the engine shows to others: evidence for founding, and reasons.
+//! The engine's outputs: evidence for the bootstrap, and reasons.
 
 use std::collections::BTreeSet;
 

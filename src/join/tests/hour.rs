@@ -19,7 +19,7 @@ struct Says {
     cost: Cost,
     /// How long its answer stays true, in seconds.
     fresh_for: Option<u64>,
-    /// Somebody is there.
+    /// An agent answers at the listed address.
     is_right: bool,
 }
 
@@ -39,7 +39,7 @@ struct World {
     engine: Engine,
     says: Vec<Says>,
     now: Duration,
-    /// Who wakes when; the number tells apart what wakes at one time.
+    /// Pending sleeps by wake time, with a sequence number to break ties.
     asleep: BTreeMap<(Duration, usize), Token>,
     asked: Vec<(usize, Duration)>,
     chance: u64,
@@ -61,7 +61,7 @@ impl World {
         }
     }
 
-    /// Lets something happen, and all that follows from it at once.
+    /// Handles an event and all its immediate consequences.
     fn happens(&mut self, event: Event) {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {
@@ -135,7 +135,7 @@ impl World {
         self.now = end;
     }
 
-    /// When the sources were asked for which this holds, after the first time.
+    /// The times at which the matching sources were queried again after the start.
     fn asked_again(&self, is_it: impl Fn(usize) -> bool) -> Vec<Duration> {
         let it = self.asked.iter().filter(|(place, _)| is_it(*place));
         let times = it.map(|(_, at)| *at);
@@ -153,7 +153,7 @@ fn at_peace(says: &[Says], seed: u64) -> World {
     world
 }
 
-/// The times from one to the next, the start among them.
+/// The intervals between consecutive times, counting from the start.
 fn gaps(times: &[Duration]) -> Vec<Duration> {
     let before = std::iter::once(&START).chain(times);
     before
@@ -236,7 +236,7 @@ fn a_source_that_changed_is_asked_at_once_and_alone() {
     assert_eq!(world.asked.len(), 3, "and then comes the usual time");
 }
 
-/// Nobody is where the sources say, for an hour; then somebody is.
+/// No agent answers at the listed addresses for an hour, and then one does.
 #[test]
 fn an_hour_alone_is_bounded_and_who_comes_back_is_found_within_the_interval() {
     for seed in 1..=20 {

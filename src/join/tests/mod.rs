@@ -1,4 +1,4 @@
-//! What the tests of the engine speak: short names for events, actions and places on the way.
+//! Test helpers: short names for events, actions and engine states.
 //!
 //! The tokens of a source count its attempts from 1.
 

@@ -1,9 +1,9 @@
-//! A server that awaits others to found a cluster with: how soon it looks again, and until when.
+//! A server that waits for others to bootstrap with: how soon it retries, and for how long.
 
 use super::*;
 use crate::join::backoff::SOON_COUNT;
 
-/// What an attempt came to.
+/// The outcome of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
     /// The source lists this agent alone.
@@ -18,11 +18,11 @@ enum End {
     Joined,
     /// Nobody was reached.
     Unreachable,
-    /// Whoever was reached refused.
+    /// The agent that was reached refused.
     Refused,
 }
 
-/// The events that end the n-th attempt so.
+/// The events that end attempt `number` with this outcome.
 fn events(end: End, number: u64) -> Vec<Event> {
     let token = work(A, number);
     let other = &["10.0.0.2"];
@@ -37,7 +37,7 @@ fn events(end: End, number: u64) -> Vec<Event> {
     }
 }
 
-/// The longest pauses, in milliseconds, after attempts of one source that ended so.
+/// The longest pauses, in milliseconds, after attempts of one source with these outcomes.
 fn pauses(policy: Policy, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
     let mut engine = after(Engine::new(policy, [Kind::Retry]), [Event::Started]);
     let mut pauses = Vec::new();
@@ -53,7 +53,7 @@ fn pauses(policy: Policy, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
         let Some(window) = sleep else {
             return pauses;
         };
-        // Only where attempts are counted a pause has a least length: all of it.
+        // A pause has a minimum only when `retry_max` applies, and then it has no jitter.
         assert!(window.from.is_zero() || window.from == window.to);
         pauses.push(window.to.as_millis());
         engine = after(slept, [Event::Woke(work(A, number))]);
