@@ -1,4 +1,4 @@
-//! The rules, in the order that the room's page gives.
+//! The rules, in the order given in the module documentation.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::{Facts, Said, Source, words};
 use crate::types::Reason;
 
-/// A rule: its word, if it has one.
+/// A rule returns its reason if it applies.
 type Rule = fn(&Facts) -> Option<Said>;
 
-/// Why a source led to nobody, the most telling first: what an operator can do most about.
+/// Reasons why a source found no agent, the most actionable first.
 const BY_WEIGHT: [Reason; 10] = [
     Reason::Misconfigured,
     Reason::Credentials,
@@ -23,11 +23,11 @@ const BY_WEIGHT: [Reason; 10] = [
     Reason::OnlySelf,
 ];
 
-/// What a founding says that waits for others to come.
+/// The bootstrap's reasons that mean it is waiting for more servers.
 const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
 
-/// For so long a source in its first attempt may yet say better than the others did. Chosen: most
-/// sources answer in less, and the reason must be right within 10 s (design, section 6).
+/// How long to wait for a source's first attempt before reporting other sources' failures. Most
+/// sources answer sooner, and the right reason must appear within 10 s.
 const FIRST_WORD: Duration = Duration::from_secs(2);
 
 /// Says which reason holds.
@@ -51,10 +51,10 @@ pub fn decide(facts: &Facts) -> Said {
     let said = rules
         .iter()
         .find_map(|rule| rule(facts))
-        // Servers are there, and the first word of one of them is on its way.
+        // Servers are known, but none has answered yet.
         .unwrap_or_else(|| Said::plain(Reason::Looking));
     match facts.strangers.first() {
-        // A client tells what a server says, whose note it would only repeat.
+        // Only servers add the note: a client relays a server's reason, which already has it.
         Some(stranger) if facts.is_server && WAITS.contains(&said.reason) => {
             words::besides(said, &stranger.line)
         }
@@ -68,7 +68,7 @@ fn founding_says(facts: &Facts, reasons: &[Reason]) -> Option<Said> {
 }
 
 fn ending(facts: &Facts) -> Option<Said> {
-    // Whoever was taken out stops for that reason.
+    // A removed server also stops, so report the removal rather than the leave.
     let leaving = || facts.leaving.as_deref().map(words::leaving);
     facts.removed.clone().or_else(leaving)
 }
@@ -113,7 +113,8 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     }
     let mut turned_away = refused_by_source(facts);
     let other_key = turned_away.find(|word| word.reason == Reason::KeyMismatch);
-    // A majority that turns this one away is not lost: nobody shall recover without it.
+    // If a majority only has another gossip key, the quorum is not lost, and the operator must not
+    // be told to recover without it.
     if let Some(word) = other_key
         .clone()
         .filter(|_| has_majority_another_key(facts))
@@ -131,7 +132,7 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     })
 }
 
-/// So many voters are where an agent with another key answers that they could lead.
+/// Whether agents with another gossip key answer at the addresses of a majority of the voters.
 fn has_majority_another_key(facts: &Facts) -> bool {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     let refused = refused.filter(|refused| refused.reason == Reason::KeyMismatch);
@@ -143,13 +144,15 @@ fn has_majority_another_key(facts: &Facts) -> bool {
     turned.count() > facts.voters.len() / 2
 }
 
-/// The leader of the others does not get through to this server's port, or was turned away there.
+/// The cluster's leader cannot reach this server's port, or its connection was rejected because of
+/// TLS.
 fn cut_off(facts: &Facts) -> Option<Said> {
     let cut_off = facts.cut_off.clone()?;
     Some(facts.tls_caller.clone().unwrap_or(cut_off))
 }
 
-/// Who waits for others, and turned one of them away for its TLS or was turned away, waits for that.
+/// Reports a TLS mismatch. A rejected incoming connection counts only if this agent is waiting for
+/// other servers, because the caller may be one of them.
 fn sealed_off(facts: &Facts) -> Option<Said> {
     let waits = || {
         founding_says(
@@ -180,7 +183,7 @@ fn bound(facts: &Facts) -> Option<Said> {
     )
 }
 
-/// What those said who answered at a source's addresses and turned this agent away.
+/// The refusals from agents at the addresses that the sources listed.
 fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     refused.map(|refusal| Said {
@@ -191,7 +194,8 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
 }
 
 fn turned_away(facts: &Facts) -> Option<Said> {
-    // What a server says of the cluster is truer than what somebody says at one address.
+    // A client that knows a server reports that server's reason, which says more than a refusal at
+    // one address.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
@@ -216,7 +220,7 @@ fn turned_away(facts: &Facts) -> Option<Said> {
     Some(words::besides(stranger.clone(), &waits.line))
 }
 
-/// With those that were refused here there would be servers enough.
+/// Whether the agents that we refused would be enough to reach `bootstrap_expect`.
 fn are_those_missing(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }
@@ -226,7 +230,7 @@ fn alone(facts: &Facts) -> Option<Said> {
     if !facts.is_alone && !waits_for_sources {
         return None;
     }
-    // The founding's word names the silent addresses, and how many servers are missing.
+    // The bootstrap's own reason already names the silent addresses and counts the missing servers.
     let has_own_word = facts
         .founding
         .as_ref()
@@ -257,12 +261,12 @@ fn alone(facts: &Facts) -> Option<Said> {
     Some(words::with_silent_sources(said, &asked))
 }
 
-/// It has not come to an end once, so nothing is known of it.
+/// Whether the source's first attempt is still running.
 fn is_first_attempt(source: &Source) -> bool {
     source.doing.is_busy() && source.attempt <= 1 && source.failure.is_none()
 }
 
-/// The founding waits, and all that it waits for are sources.
+/// Whether the bootstrap is waiting only for sources to answer.
 fn waits_for_sources_only(facts: &Facts) -> bool {
     let is_source = |name: &String| facts.sources.iter().any(|source| source.name == *name);
     founding_says(facts, &[Reason::WaitingUnknownPeers])
@@ -291,7 +295,7 @@ fn client(facts: &Facts) -> Option<Said> {
     };
     match facts.cluster {
         Some(cluster) if has_led_server(facts) => Some(words::formed(cluster)),
-        // Led, and this client has not taken its cluster for its own yet.
+        // A leader exists, but this client has not adopted the cluster id yet.
         None if has_led_server(facts) => Some(Said::plain(Reason::Joining)),
         _ => Some(words::told(told)),
     }

@@ -1,40 +1,39 @@
-//! Why this agent does not serve: one reason, picked from the facts, in words that name who or
+//! Explains why this agent is not ready: picks one reason from the facts, with a message that names
 //! what is missing.
 //!
 //! Pure: facts in, one [`Said`] out. The agent gathers the facts, asks after every change, and
-//! shows the answer (design, section 6, last paragraph; demand report, P8 and P12).
+//! shows the answer.
 //!
 //! # Which reason holds
 //!
-//! The first rule that has something to say wins. In order, and why in this order:
+//! The first rule that applies wins:
 //!
-//! 1. **The end**: removed, leaving. Nothing else matters to whoever asks then.
-//! 2. **Ready**. What works is not explained away: a refusal elsewhere is the other's trouble.
-//! 3. **A refusal of this very agent** by others (another cluster, its id or name is taken), while
-//!    nobody else is alive in its list; then **two clusters in sight** of a blank agent. Certain,
-//!    and no waiting cures them.
-//! 4. **In a cluster**: with a leader it catches up; without one TLS on the server port that does not
-//!    fit, or another gossip key at the addresses of so many voters that they are a majority, since
-//!    those who turn it away are not lost; then a port of its own to which the leader of the others
-//!    does not get through; then a lost quorum, then no leader. Fewer with another key cannot be why,
-//!    and are a note.
-//! 5. **A server port that does not agree about TLS**: no founding, cluster or client gets further
-//!    than that. A caller that does not is told where this agent would only wait for others.
-//! 6. **A port of its own** to which the leader that took this agent in does not get through; then
-//!    **what the founding rules alone can know**: blocked, no ledger, a cluster to join, servers
-//!    that disagree, a founding under way.
-//! 7. **An address that refuses**: its gossip key, cluster, datacenter or names differ. More telling
-//!    than that one more server is missing. Others that were refused here for such a reason are the
-//!    reason only if they would be the servers that are missing; else they are a note to what is
-//!    waited for.
-//! 8. **Why nobody was found**, while this agent is alone, or waits for sources and for nothing
-//!    else: the failure that an operator can do most about comes first. A source in its first attempt
-//!    is looked at for a moment before; one that hangs there hides nothing, and is named beside what
-//!    the others led to. While servers are known to be silent at known addresses, the founding's own
-//!    word names them and goes before.
-//! 9. **Nobody gets through to this server's port**, where it would only wait for a proposer.
-//! 10. **What the founding waits for**, as it says it.
-//! 11. **A client** (7 and 8 only while it knows no server): what a server answers; else that none answers, or none is there.
+//! 1. **Removed or leaving.** Nothing else matters then.
+//! 2. **Ready.** If this agent works, a refusal is the other agent's problem.
+//! 3. **Others refuse this agent** (another cluster, or its id or name is taken) and it has no
+//!    other live member; then **two known clusters** while it is in neither. Both are certain, and
+//!    waiting does not fix them.
+//! 4. **In a cluster.** With a leader, the agent is catching up. Without one, in order: a TLS
+//!    mismatch on the server port, or another gossip key at a majority of the voters (servers that
+//!    refuse us are not lost); a leader that cannot reach this server's port; a lost quorum; no
+//!    leader. Another key at a minority cannot be the cause and is only a note.
+//! 5. **A TLS mismatch on a server port**, which blocks everything after it. A mismatch on an
+//!    incoming connection is reported only if this agent is otherwise just waiting for others.
+//! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
+//!    rules know**: a blocked proposal, a lost ledger, a cluster to join, conflicting settings, a
+//!    proposal in progress.
+//! 7. **An address refuses us** because of the gossip key, cluster, datacenter or name. That says
+//!    more than "a server is missing". Agents that we refused are the reason only if they could be
+//!    the missing servers; otherwise they are a note.
+//! 8. **Why no agent was found**, while this agent is alone or waits only for sources. The most
+//!    actionable failure comes first. A source's first attempt gets a moment to finish; if it
+//!    hangs, it is named next to the other sources' failures. If known addresses are silent, the
+//!    bootstrap's reason names them and takes precedence.
+//! 9. **No server can reach this server's port**, while it is otherwise just waiting for a proposer
+//!    or more servers.
+//! 10. **What the bootstrap is waiting for.**
+//! 11. **On a client** (7 and 8 apply only while it knows no server): the reason that a server
+//!     reports, or that no server answers or is known.
 
 mod decide;
 mod report;
@@ -52,19 +51,19 @@ use std::time::Duration;
 
 use crate::types::{ClusterId, NodeId, Reason};
 
-/// A reason in words.
+/// A reason with its message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Said {
     /// The reason.
     pub reason: Reason,
     /// One line with names and numbers; not the code.
     pub line: String,
-    /// Who or what is missing or in the way: names, addresses, sources.
+    /// The names, addresses or sources that are missing or blocking.
     pub missing: Vec<String>,
 }
 
 impl Said {
-    /// A reason in its own sentence.
+    /// A reason with its default message.
     pub fn plain(reason: Reason) -> Self {
         Self {
             reason,
@@ -74,7 +73,7 @@ impl Said {
     }
 }
 
-/// What one look at the agent gave.
+/// A snapshot of the agent's state, from which the reason is chosen.
 #[expect(
     clippy::struct_excessive_bools,
     reason = "each is a fact of its own, and any of them may hold with any other"
@@ -83,7 +82,7 @@ impl Said {
 pub struct Facts {
     /// It is a server; else a client.
     pub is_server: bool,
-    /// What it did of its way out so far, a line each; none while it is not on it.
+    /// The steps of its leave so far, one line each; `None` if it is not leaving.
     pub leaving: Option<Vec<String>>,
     /// It was taken out of its cluster, for good.
     pub removed: Option<Said>,
@@ -98,35 +97,36 @@ pub struct Facts {
     pub is_current: bool,
     /// The last refusal of this agent by others.
     pub refusal: Option<Said>,
-    /// It is blank and met two clusters.
+    /// It is in no cluster and has found two.
     pub ambiguity: Option<Said>,
-    /// Others that were refused of late because of their id, name or datacenter, each once.
+    /// Agents that it recently refused because of their id, name or datacenter, without duplicates.
     pub strangers: Vec<Said>,
-    /// How many servers are not here that `bootstrap_expect` asks for.
+    /// How many more servers `bootstrap_expect` requires.
     pub lacking: usize,
-    /// Agents with another gossip key, or none, called here of late.
+    /// Agents with another gossip key, or none, contacted it recently.
     pub is_called_with_another_key: bool,
-    /// A server that this agent called, and with which it did not agree about TLS.
+    /// A TLS mismatch on an outgoing connection to a server.
     pub tls_called: Option<Said>,
-    /// Somebody that called this agent, and with whom it did not agree about TLS.
+    /// A TLS mismatch on an incoming connection.
     pub tls_caller: Option<Said>,
-    /// Where the founding stands; none on a client.
+    /// The state of the bootstrap; `None` on a client.
     pub founding: Option<Said>,
     /// The voters of its cluster.
     pub voters: Vec<Voter>,
-    /// Servers that gossip holds for alive and that should have called this server's port, and
-    /// have not.
+    /// Servers that are alive in gossip and should have connected to this server's port, but have
+    /// not.
     pub not_calling: Vec<String>,
-    /// Others hear a leader that counts this server in, and it does not get through to its port.
+    /// Other servers have a leader whose configuration includes this server, but that leader cannot
+    /// reach this server's port.
     pub cut_off: Option<Said>,
-    /// The leader is heard, and its port does not answer this server.
+    /// This server hears from the leader but cannot reach the leader's port.
     pub leader_unreached: Option<Said>,
-    /// Names of the other servers that gossip holds for alive.
+    /// Names of the other servers that are alive in gossip.
     pub servers: Vec<String>,
-    /// Servers that gossip knows and does not hold for alive: name, and address and state.
+    /// Known servers that are not alive: the name, and a text with address and status.
     pub gone: Vec<(String, String)>,
-    /// On a client: what a server said of itself last, with its address, or why none answered.
-    /// None before the first answer.
+    /// On a client: the reason that a server last reported, or why no server answered. `None`
+    /// before the first result.
     pub told: Option<Result<Told, String>>,
     /// The sources of addresses.
     pub sources: Vec<Source>,
@@ -139,11 +139,11 @@ pub struct Voter {
     pub name: String,
     /// Where it is, as raft knows it.
     pub ip: IpAddr,
-    /// Gossip holds it for alive.
+    /// It is alive in gossip.
     pub is_alive: bool,
 }
 
-/// What a server said of itself to a client.
+/// The reason that a server reported to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
     /// Its address.
@@ -158,7 +158,7 @@ impl Told {
         self.said.reason == Reason::Ready
     }
 
-    /// The server knows nobody who leads, although there is a cluster or may be one.
+    /// Whether the server knows no leader, although a cluster exists or may exist.
     pub fn is_leaderless(&self) -> bool {
         matches!(
             self.said.reason,
@@ -167,7 +167,7 @@ impl Told {
     }
 }
 
-/// A source of addresses and how it does.
+/// The status of a join source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     /// What the operator wrote, secrets masked.
@@ -176,15 +176,15 @@ pub struct Source {
     pub doing: Doing,
     /// Attempts in this round.
     pub attempt: u32,
-    /// How long ago the attempt began that is under way; none between two.
+    /// How long the current attempt has been running; `None` between attempts.
     pub busy_for: Option<Duration>,
-    /// Why its last attempt came to nothing; none if it did not.
+    /// Why its last attempt failed, if it did.
     pub failure: Option<Reason>,
     /// The last error, in full; empty if there was none, or if the reason says it all.
     pub error: String,
     /// Addresses that answered and refused, at its last attempt.
     pub refused: Vec<Refused>,
-    /// How long ago its last attempt came to nothing.
+    /// How long ago its last attempt failed.
     pub failed_ago: Option<Duration>,
     /// When the next attempt begins.
     pub next_in: Option<Duration>,
@@ -197,7 +197,7 @@ pub struct Source {
 pub struct Listing {
     /// How many addresses it listed, this agent's own among them.
     pub count: usize,
-    /// It was read to its end.
+    /// The answer was complete.
     pub is_complete: bool,
     /// Parts that could not be read.
     pub gaps: Vec<Gap>,
@@ -218,14 +218,14 @@ pub struct Gap {
     pub error: String,
 }
 
-/// Where a founding stands that this server waits for.
+/// The progress of the bootstrap that this server is waiting for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Founding {
-    /// How many servers it takes; none if this one was told to found nothing.
+    /// How many servers are needed; `None` if this server has no `bootstrap_expect`.
     pub expect: Option<u32>,
     /// Names of the servers that are ready for it, this one among them.
     pub here: Vec<String>,
-    /// Servers, addresses and sources without whose word it does not go on.
+    /// The servers, addresses and sources that must answer before it can continue.
     pub silent: Vec<String>,
     /// The server that proposes it, or is about to.
     pub proposer: Option<String>,
@@ -233,7 +233,7 @@ pub struct Founding {
     pub cluster: Option<ClusterId>,
 }
 
-/// What one server says of itself, or why it says nothing.
+/// The reason that one server reports, or why it could not be asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerWord {
     /// Its name.
@@ -242,7 +242,7 @@ pub struct ServerWord {
     pub node_id: NodeId,
     /// Where it was asked.
     pub address: SocketAddr,
-    /// Its reason, or what was in the way.
+    /// Its reason, or the error of the request.
     pub said: Result<Said, String>,
 }
 
@@ -255,9 +255,9 @@ pub enum Doing {
     Joining,
     /// It waits for its next attempt.
     Waiting,
-    /// It led to others, or need not be asked.
+    /// It found other agents, or is not needed now.
     Resting,
-    /// It is not tried again before the agent is started anew or another source led to others.
+    /// It is not retried until the agent restarts or joins through another source.
     Ended,
 }
 

@@ -1,4 +1,4 @@
-//! What is shown: the reason, since when, and how each source does.
+//! The report for operators: the reason, since when it applies, and the status of each source.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use crate::types::Reason;
 pub struct Report {
     /// The reason in words.
     pub said: Said,
-    /// How long this reason has held, whatever its words.
+    /// How long this reason code has applied, even if its message changed.
     pub held: Duration,
-    /// The same as a time: milliseconds since 1970.
+    /// When the reason began to apply, in milliseconds since 1970.
     pub since_ms: u64,
     /// The agent is in a cluster.
     pub is_formed: bool,
-    /// Its deciding loop has turned of late.
+    /// Its main loop has run recently.
     pub is_live: bool,
     /// The sources of addresses.
     pub sources: Vec<Source>,
-    /// The founding that it waits for; none on a client, and once there is a cluster.
+    /// The bootstrap that it waits for; none on a client, and once there is a cluster.
     pub founding: Option<Founding>,
 }
 

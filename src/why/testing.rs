@@ -1,4 +1,4 @@
-//! A report made up for tests of whoever shows one.
+//! A sample report for tests of code that displays reports.
 
 use std::time::Duration;
 

@@ -1,14 +1,15 @@
-//! The lines that are made here, because no other room has the names for them.
+//! The messages for reasons that no other module can describe.
 
 use std::time::Duration;
 
 use super::{Facts, Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason};
 
-/// How many names a line spells out before it counts the rest.
+/// How many names a message lists; the rest are only counted.
 const NAMES_SHOWN: usize = 8;
 
-/// For how long a source has been asked, the longest first: 30 s is the deadline of a lookup.
+/// Thresholds for reporting how long a lookup has been running, longest first. Its deadline is
+/// 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),
@@ -16,7 +17,7 @@ const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(2),
 ];
 
-/// The reason of some sources, which are named.
+/// A reason that applies to these sources, with their names.
 pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let line = match missing.as_slice() {
@@ -30,7 +31,8 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     }
 }
 
-/// Adds which sources have been asked for long, in steps, so that the line stays what it is.
+/// Appends the sources that are slow to answer. The time is rounded down so that the message rarely
+/// changes.
 pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     let step_of = |source: &Source| {
         let busy = source.busy_for?;
@@ -54,13 +56,13 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     said
 }
 
-/// Adds what is so, too, and not the reason.
+/// Appends a note that is not the reason itself.
 pub(super) fn besides(mut said: Said, note: &str) -> Said {
     said.line = format!("{}; besides, {note}", said.line);
     said
 }
 
-/// The agent is on its way out, and did this so far.
+/// The agent is leaving and has completed these steps.
 pub(super) fn leaving(stages: &[String]) -> Said {
     let mut said = Said::plain(Reason::Leaving);
     if !stages.is_empty() {
@@ -95,7 +97,7 @@ pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
     }
 }
 
-/// The agent is in a cluster with a leader, and not yet as far.
+/// The agent is in a cluster with a leader and is still catching up.
 pub(super) fn formed(cluster: ClusterId) -> Said {
     Said {
         reason: Reason::Formed,
@@ -117,7 +119,7 @@ pub(super) fn ready(facts: &Facts) -> Said {
     }
 }
 
-/// Servers do not come to this one's port.
+/// Other servers cannot reach this server's port.
 pub(super) fn port_unreached(not_calling: &[String]) -> Said {
     Said {
         reason: Reason::PortUnreached,

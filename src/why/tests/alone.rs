@@ -3,7 +3,7 @@
 use super::super::*;
 use super::{check, failed, said, server, source};
 
-/// What is told, what the founding waits for, and what became of the sources.
+/// The expected reason, the bootstrap's reason, and the sources' failures.
 type Row = (Reason, Reason, &'static [Reason]);
 
 #[test]
@@ -50,7 +50,7 @@ fn while_alone_the_failure_that_most_can_be_done_about_is_told() {
             &[DiscoveryEmpty, OnlySelf],
         ),
         (OnlySelf, WaitingForServers, &[OnlySelf]),
-        // The founding names the silent addresses itself.
+        // The bootstrap names the silent addresses itself.
         (
             WaitingUnknownPeers,
             WaitingUnknownPeers,
@@ -83,7 +83,7 @@ fn beside_others_a_source_is_the_reason_only_if_nothing_else_is_waited_for() {
     ]);
 }
 
-/// A source that has been in its first attempt for so long.
+/// A source whose first attempt has been running for `seconds`.
 fn asked(name: &str, seconds: u64) -> Source {
     Source {
         doing: Doing::Resolving,

@@ -51,7 +51,7 @@ fn said(reason: Reason, missing: &[&str]) -> Said {
     }
 }
 
-/// A server whose founding says this, beside others or alone.
+/// A server whose bootstrap reports `reason`, alone or with other members.
 fn founding(reason: Reason, is_alone: bool) -> Facts {
     Facts {
         is_alone,
@@ -86,7 +86,7 @@ fn voters(alive: &[bool]) -> Vec<Voter> {
     numbered.map(voter).collect()
 }
 
-/// A server that waits and whose sources failed so.
+/// A waiting server whose sources have these failures.
 fn failed(waits: Reason, failures: &[Reason]) -> Facts {
     let names = ["a", "b", "c"];
     let failures = names.iter().zip(failures);

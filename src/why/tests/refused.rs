@@ -76,10 +76,10 @@ fn another_key_is_why_there_is_no_leader_only_where_a_majority_of_the_voters_has
     let third = [false, false, true];
     check([
         (Reason::KeyMismatch, lost(&third, &[1, 2])),
-        // One that took the address of a dead voter, once or seen by two sources.
+        // An unrelated agent took a dead voter's address, listed by one source or by two.
         (Reason::QuorumLost, lost(&third, &[1])),
         (Reason::QuorumLost, lost(&third, &[1, 1])),
-        // Where no voter is.
+        // Refusals at addresses that belong to no voter.
         (Reason::QuorumLost, lost(&third, &[8, 9])),
         (Reason::QuorumLost, lost(&[true, true, false], &[1, 2])),
         (
