@@ -1,4 +1,4 @@
-//! Exhaustive searches over the pure rooms: the real code, every interleaving up to a bound.
+//! Exhaustive searches over the pure modules: the real code, every interleaving up to a bound.
 
 mod bootstrap;
 mod join;

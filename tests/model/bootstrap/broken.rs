@@ -1,5 +1,5 @@
-//! Rules that are broken on purpose: what is done to the facts before the real code sees them, or
-//! to its answer. Where a rule is whole, everything passes unchanged.
+//! Breaks rules on purpose, by altering the input or the output of the real code. If no rule is
+//! broken, everything passes through unchanged.
 
 use quorate::bootstrap::{
     Answer, Change, Contact, Decision, Draft, Expectation, Fate, Ledger, Message, Says, Seat,
@@ -9,7 +9,7 @@ use quorate::types::{ClusterId, MemberStatus};
 
 use super::world::Lie;
 
-/// What a decision sees.
+/// Alters the view passed to `decide`.
 pub(super) fn view(lie: Lie, mut view: View) -> View {
     let own = view.own.expectation;
     let here = u32::try_from(view.blank().count() + 1).unwrap();
@@ -29,7 +29,7 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
                 peer.expectation = Expectation::Nothing;
             }
             Lie::SilenceIgnored if is_alive && peer.contact == Contact::Silent => {
-                // It counts among those that could be, and is no reason to wait.
+                // The peer still counts as a possible server, but no longer causes a wait.
                 peer.contact = Contact::Answered;
                 peer.last_said = Some(Standing::Promised(ClusterId::new(1)));
             }
@@ -43,7 +43,7 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
     view
 }
 
-/// What becomes of a decision.
+/// Alters the result of `decide`.
 pub(super) fn decision(lie: Lie, view: &View, decision: Decision) -> Decision {
     let is_dropped = match &decision {
         Decision::Write { change, .. } => match change {
@@ -78,7 +78,7 @@ fn any_proposes(view: &View) -> Decision {
     Decision::Propose(Draft { members, ask })
 }
 
-/// What an answer sees.
+/// Alters the view passed to `answer`.
 pub(super) fn answerer(lie: Lie, mut view: View, message: &Message) -> View {
     let is_promised = matches!(view.ledger.seat(), Seat::Promised { .. });
     let is_member = matches!(view.ledger.seat(), Seat::Member(_));
@@ -94,7 +94,7 @@ pub(super) fn answerer(lie: Lie, mut view: View, message: &Message) -> View {
     view
 }
 
-/// What becomes of an answer.
+/// Alters the result of `answer`.
 pub(super) fn step(lie: Lie, view: &View, mut step: Step) -> Step {
     match (lie, step.answer.says) {
         (Lie::ProposerHoldsOn, Says::Noted) if is_founder(view) => step.write = None,
@@ -110,7 +110,7 @@ pub(super) fn step(lie: Lie, view: &View, mut step: Step) -> Step {
     step
 }
 
-/// What a start makes of a ledger, if it makes something else of it than it should.
+/// The faulty ledger after a restart, if the broken rule affects restarts.
 pub(super) fn restarted(lie: Lie, ledger: &Ledger) -> Option<Ledger> {
     let forgets = match ledger.seat() {
         Seat::Promised { .. } => lie == Lie::PromiseForgotten,
@@ -121,7 +121,7 @@ pub(super) fn restarted(lie: Lie, ledger: &Ledger) -> Option<Ledger> {
     forgets.then(Ledger::default)
 }
 
-/// What is counted.
+/// Alters the tally.
 pub(super) fn tally(lie: Lie, mut tally: Tally) -> Tally {
     if lie == Lie::MemberUnheard {
         let cluster = tally.proposal().cluster;

@@ -1,7 +1,7 @@
-//! The real code behind small numbers.
+//! Calls the real bootstrap code on interned values.
 //!
-//! A world of the search holds numbers for ledgers, tallies and proposals; this file turns them
-//! into the real values, calls the real functions, and remembers what they said.
+//! A search state holds indexes of ledgers, tallies and proposals. This file looks up the values,
+//! calls the real functions and caches their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,8 +42,8 @@ pub(super) struct Code {
     standings: Map<(u16, Raft), Standing>,
 }
 
-/// I2, I3 and I4 where a founding begins: no cluster is known, and whoever is asked said itself
-/// that it is blank.
+/// Checks I2, I3 and I4 for a new proposal: it has the expected size, no cluster is known, and
+/// every server to be asked has reported itself blank.
 fn check_draft(view: &View, draft: &Draft) {
     let blank: BTreeSet<Server> = view.blank().map(|p| p.server.clone()).collect();
     assert!(draft.ask.iter().all(|s| blank.contains(s)), "I4: {view:?}");
@@ -76,7 +76,7 @@ impl Code {
         }
     }
 
-    /// What a server does, and the code of why.
+    /// A server's next action and the label of the decision.
     pub(super) fn decide(&mut self, key: &DecideKey) -> (Act, &'static str) {
         if let Some(decided) = self.decided.get(key) {
             return *decided;
@@ -163,7 +163,7 @@ impl Code {
         next
     }
 
-    /// What a start makes of a ledger.
+    /// The ledger after a restart.
     pub(super) fn restart(&mut self, ledger: u16) -> u16 {
         if let Some(next) = self.restarted.get(&ledger) {
             return *next;
@@ -214,7 +214,7 @@ impl Code {
             .electorate()
     }
 
-    /// A view of a server that knows that the others are there, and no more: enough to answer by.
+    /// A view that knows only that the other servers exist, which is enough to answer a message.
     fn plain(&self, own: usize, ledger: u16, raft: Raft) -> View {
         let sight = std::array::from_fn(|other| {
             if other < self.setup.places() {

@@ -1,4 +1,4 @@
-//! What must hold in every world, and where the servers want to get.
+//! The invariants of every state, and the goal states.
 
 use quorate::bootstrap::{Expectation, Seat, Standing};
 use quorate::types::ClusterId;
@@ -9,7 +9,7 @@ use super::world::{OLD_CLUSTER, OTHER_CLUSTER, PROPOSALS, has, place_of, raft_nu
 use super::world::{OLD_RAFT, OTHER_RAFT};
 
 impl Steps<'_> {
-    /// What must hold in every world.
+    /// Checks the invariants in this state.
     pub(super) fn check(&self) -> Result<(), String> {
         let places = || (0..PROPOSALS).filter(|i| self.world.begun[*i] != 0);
         let committed: Vec<usize> = places().filter(|i| self.has_committed(*i)).collect();
@@ -60,9 +60,9 @@ impl Steps<'_> {
             .collect()
     }
 
-    /// Where the servers want to get: all who are left in one cluster; or all of them free again,
-    /// if they cannot found or the run has no proposal left; or, if that is allowed, those who are
-    /// not free say why. One that lost its ledger is out of it.
+    /// Whether this is a goal state: all remaining servers are in one cluster; or none is bound to
+    /// a proposal and no bootstrap is possible in this run; or, where allowed, the bound servers
+    /// report that they are blocked. Servers that lost their ledger are ignored.
     pub(super) fn is_good(&mut self) -> bool {
         let mut left = self.left();
         let may_lose = self.setup.ledger_losses;
@@ -78,14 +78,14 @@ impl Steps<'_> {
             || ((self.setup.may_block || self.is_that_instant(&left)) && self.is_blocked(&left))
     }
 
-    /// Raft has spoken to a member, and its first entry has not come.
+    /// Whether a member has admitted a raft message but has not stored the first entry.
     fn is_that_instant(&self, left: &[usize]) -> bool {
         left.iter().any(|s| {
             matches!(self.ledger(*s).seat(), Seat::Founding(_)) && self.world.nodes[*s].raft == 0
         })
     }
 
-    /// Says whether these are enough, and those that were told a number agree.
+    /// Whether these servers are enough to bootstrap and their `bootstrap_expect` values agree.
     fn can_found(&self, left: &[usize]) -> bool {
         let told = || {
             left.iter()
@@ -103,8 +103,8 @@ impl Steps<'_> {
         }
     }
 
-    /// Says whether some of these are bound and all who are say that they are blocked, by what
-    /// they can honestly know.
+    /// Whether some of these servers are bound to a proposal and, given truthful answers, all of
+    /// those report that they are blocked.
     fn is_blocked(&mut self, left: &[usize]) -> bool {
         let bound: Vec<usize> = left
             .iter()

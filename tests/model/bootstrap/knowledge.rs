@@ -23,14 +23,14 @@ pub(super) struct ActsKey {
     said: [u8; SERVERS],
 }
 
-/// What servers may decide, as far as it was worked out.
+/// A cache of the possible decisions.
 pub(super) type Memo = Map<ActsKey, Rc<[Act]>>;
 
 /// What a server may say of a proposal, one bit each.
 const FATES: [Fate; 4] = [Fate::Dead, Fate::Refused, Fate::Founding, Fate::Committed];
 
 impl Steps<'_> {
-    /// All that a server may decide, by anything that it may know.
+    /// Every decision that a server can make, over all its possible views.
     pub(super) fn acts(&mut self, own: usize, place: Option<usize>) -> Rc<[Act]> {
         let node = self.world.nodes[own];
         let raft = self.raft_fact(own);
@@ -65,7 +65,7 @@ impl Steps<'_> {
         acts
     }
 
-    /// What a server says of itself; nothing if it is not there yet.
+    /// A server's reported state; `None` if it has not started yet.
     pub(super) fn word(&mut self, other: usize) -> Option<Standing> {
         if !has(self.world.here, other) {
             return None;
@@ -106,12 +106,12 @@ impl Steps<'_> {
         all
     }
 
-    /// What may be seen of one server: also what was true once, and blank is what it began with.
+    /// The possible views of one server, including stale views such as its initial blank state.
     fn ways(&self, other: usize, now: Standing, is_bound: bool) -> Vec<Seen> {
         let is_lost = has(self.world.lost, other);
         let down = |said| Seen::Down(Some(said));
         if is_bound {
-            // What binds it decides; of the others only a cluster matters.
+            // To a bound server, it only matters whether the other server knows of a cluster.
             return match now {
                 Standing::Blank => vec![Seen::Not],
                 _ if is_lost => vec![down(now), Seen::Not],
@@ -145,8 +145,8 @@ impl Steps<'_> {
         ways
     }
 
-    /// How a server may count those that there could be: as many as can be, as few as can be, and
-    /// with all that they say.
+    /// Three views for counting the possible servers: the highest count, the lowest, and with every
+    /// server's current answer.
     pub(super) fn counts(&mut self, own: usize) -> Vec<Sight> {
         let mut sights = [NOBODY; 3];
         for other in (0..self.setup.places()).filter(|other| *other != own) {
@@ -221,7 +221,7 @@ impl Steps<'_> {
     }
 }
 
-/// What a server may have said of a proposal: nothing, that it is pending, and these.
+/// A server's possible answers about a proposal: none, pending, and the fates in `bits`.
 fn said(bits: u8) -> Vec<Option<Fate>> {
     let mut said = vec![None, Some(Fate::Pending)];
     let fates = FATES.iter().enumerate();
@@ -229,8 +229,8 @@ fn said(bits: u8) -> Vec<Option<Fate>> {
     said
 }
 
-/// What matters of a word: not which founding binds the one who says it, and to one who is bound
-/// itself only whether there is a cluster.
+/// Normalizes a reported state to shrink the search. The proposal's id never matters, and to a
+/// bound server only the existence of a cluster does.
 const fn bare(word: Standing, is_bound: bool) -> Standing {
     match word {
         Standing::InCluster(_) | Standing::Heard(_) => word,

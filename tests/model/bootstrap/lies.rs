@@ -1,4 +1,4 @@
-//! Every rule broken once, the run that is to notice it, and by which invariant.
+//! For each broken rule, the run that must detect it and the invariant that must fail.
 
 use quorate::bootstrap::Safety;
 
@@ -10,7 +10,7 @@ use super::world::{Knowledge, Lie, Setup};
 
 /// One broken rule.
 pub(super) struct Broken {
-    /// The rule or invariant of the design.
+    /// The rule or invariant, as numbered in `src/docs/one-cluster.md`.
     pub(super) rule: &'static str,
     /// What is done instead of the rule.
     pub(super) instead: &'static str,
@@ -237,7 +237,7 @@ const LEDGER_LOST: Setup = Setup {
     ..THREE
 };
 
-/// I3, which no other rule holds up: broken, it is noticed for itself.
+/// Breaks I3 directly. The check of I3 itself must detect it.
 pub(super) const PROMISE_OF_A_MEMBER: Broken = row(
     "I3",
     "a member of a cluster promises",
@@ -249,7 +249,7 @@ pub(super) const PROMISE_OF_A_MEMBER: Broken = row(
     "I3",
 );
 
-/// What the rules do not promise, each with the words of the page.
+/// The cases that the rules do not protect against, worded as in `src/docs/one-cluster.md`.
 pub(super) const LIMITS: [(&str, Setup); 4] = [
     (
         "an even cut, `majority`",

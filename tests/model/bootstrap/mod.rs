@@ -1,9 +1,9 @@
-//! The founding, searched: every interleaving of the real decisions with loss, doubled and late
-//! messages, stale facts, cuts, crashes and losses of disks.
+//! Model checker for the bootstrap: explores every interleaving of the real decisions with lost,
+//! duplicated and late messages, stale views, partitions, crashes and lost disks.
 //!
-//! The invariants are those of the design, section 5. A run is bounded by its number of servers
-//! and of proposals, and searched to its end. The page "Why there is only one cluster" says what
-//! this shows and what it does not; its tables are compared with what is found here.
+//! Rules and invariants (I1 to I8) are numbered as in `src/docs/one-cluster.md`. A run is bounded
+//! by its number of servers and of proposals, and searched to its end. That page says what this
+//! shows and what it does not; its tables are compared with what is found here.
 
 mod broken;
 mod code;
@@ -30,7 +30,7 @@ use world::Setup;
 
 const PAGE: &str = include_str!("../../../src/docs/one-cluster.md");
 
-/// Searches with a rule broken: how it is noticed, by how many steps.
+/// Searches with one rule broken. Returns the violation and the steps that lead to it.
 fn notices(broken: &Broken) -> Option<(String, Vec<String>)> {
     let setup = Setup {
         lie: broken.lie,
@@ -42,7 +42,7 @@ fn notices(broken: &Broken) -> Option<(String, Vec<String>)> {
     searched.broken.or(stuck)
 }
 
-/// The row of the page for a broken rule, after it was seen to be noticed as it should.
+/// Asserts that a broken rule is detected as expected, and returns its row for the docs page.
 fn row_of(broken: &Broken) -> String {
     let Broken { rule, instead, .. } = broken;
     let found = notices(broken);
@@ -59,7 +59,7 @@ fn row_of(broken: &Broken) -> String {
     }
 }
 
-/// The rows of the page for runs that hold.
+/// The docs page's rows for runs without a violation.
 fn counted(runs: &[(&str, Setup)]) -> Vec<String> {
     let row = |(name, _): &(&str, Setup)| {
         let run = holds(name);
@@ -68,7 +68,7 @@ fn counted(runs: &[(&str, Setup)]) -> Vec<String> {
     runs.iter().map(row).collect()
 }
 
-/// Wants these rows on the page, and prints them for it.
+/// Prints these rows and asserts that the docs page contains them.
 fn are_on_the_page(rows: &[String]) {
     println!("{}", rows.join("\n"));
     let missing: Vec<&String> = rows.iter().filter(|row| !PAGE.contains(*row)).collect();

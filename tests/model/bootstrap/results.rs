@@ -1,4 +1,4 @@
-//! What the runs came to: each is searched once, however many tests look at it.
+//! Cached results: each run is searched once, however many tests use it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -20,7 +20,7 @@ fn setup(name: &str) -> (&'static str, &'static Setup) {
     (name, setup)
 }
 
-/// Searches a run, prints its count, and wants nothing broken and nothing stuck.
+/// Searches a run, prints its state count, and asserts that there is no violation or stuck state.
 pub(super) fn holds(name: &str) -> Arc<OnceLock<Searched>> {
     let (name, setup) = setup(name);
     let cell = {

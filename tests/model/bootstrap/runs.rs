@@ -5,12 +5,12 @@ use quorate::bootstrap::{Expectation, Safety};
 use super::terms::SERVERS;
 use super::world::{Heir, Knowledge, Lie, Setup};
 
-/// Every server expects as many.
+/// The same `bootstrap_expect` on every server.
 const fn each(expect: u32) -> [Expectation; SERVERS] {
     [Expectation::Servers(expect); SERVERS]
 }
 
-/// Three servers found a cluster of two and try twice.
+/// Three servers that expect two, with up to two proposals.
 pub(super) const TWO_OF_THREE: Setup = Setup {
     servers: 3,
     expects: each(2),
@@ -29,7 +29,7 @@ pub(super) const TWO_OF_THREE: Setup = Setup {
     lie: Lie::None,
 };
 
-/// Three servers found a cluster of three and try twice.
+/// Three servers that expect three, with up to two proposals.
 pub(super) const THREE: Setup = Setup {
     expects: each(3),
     ..TWO_OF_THREE
@@ -42,7 +42,7 @@ pub(super) const EACH_ALONE: Setup = Setup {
     ..TWO_OF_THREE
 };
 
-/// Four servers, of which the proposers know as few as can be.
+/// Four servers, whose proposers know as few others as possible.
 pub(super) const BLIND: Setup = Setup {
     servers: 4,
     knowledge: Knowledge::Blind,
@@ -50,14 +50,14 @@ pub(super) const BLIND: Setup = Setup {
     ..TWO_OF_THREE
 };
 
-/// Two blank servers beside one that is in a cluster; they see it, or do not hear it.
+/// Two blank servers and a third that is in a cluster and may or may not answer.
 pub(super) const BESIDE_ONE: Setup = Setup {
     knowledge: Knowledge::Full,
     living: 1,
     ..TWO_OF_THREE
 };
 
-/// The same behind a cut, after the two heard of the cluster.
+/// The same with a partition, after the two heard of the cluster.
 pub(super) const HEARD: Setup = Setup {
     knowledge: Knowledge::Cut,
     has_heard: true,
@@ -71,7 +71,7 @@ pub(super) const CUT_IN_TWO: Setup = Setup {
     ..TWO_OF_THREE
 };
 
-/// Three servers found a cluster of three, and the one with the smallest id may be lost.
+/// Three servers expect three, and the one with the smallest id may be lost.
 pub(super) const PROPOSER_LOST: Setup = Setup {
     knowledge: Knowledge::Full,
     losses: 0b001,
@@ -93,7 +93,7 @@ pub(super) const BOOTSTRAP: Setup = Setup {
     ..BESIDE_ONE
 };
 
-/// Three servers that do not agree, one of them without a number.
+/// Three servers that disagree: two expect two, and one expects three.
 const MIXED: [Expectation; SERVERS] = [
     Expectation::Servers(2),
     Expectation::Servers(2),
@@ -103,7 +103,7 @@ const MIXED: [Expectation; SERVERS] = [
     Expectation::Nothing,
 ];
 
-/// One that was told to expect three, between two without a number.
+/// Only the second server has `bootstrap_expect`, set to three.
 const ONE_TOLD: [Expectation; SERVERS] = [
     Expectation::Nothing,
     Expectation::Servers(3),
@@ -113,13 +113,13 @@ const ONE_TOLD: [Expectation; SERVERS] = [
     Expectation::Nothing,
 ];
 
-/// They found a cluster of two, if any.
+/// Servers that disagree. At most a cluster of two can form.
 pub(super) const DISAGREE: Setup = Setup {
     expects: MIXED,
     ..TWO_OF_THREE
 };
 
-/// One with `-bootstrap`, and others without a number.
+/// One with `-bootstrap`, and others without `bootstrap_expect`.
 const ONE_ALONE: [Expectation; SERVERS] = [
     Expectation::Alone,
     Expectation::Nothing,
@@ -138,7 +138,7 @@ pub(super) const SIX: Setup = Setup {
     ..TWO_OF_THREE
 };
 
-/// The runs of every test run.
+/// The runs that are part of `cargo test`.
 pub(super) const SMALL: [(&str, Setup); 27] = [
     ("three that expect two", TWO_OF_THREE),
     ("three that expect three", THREE),

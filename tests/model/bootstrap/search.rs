@@ -1,4 +1,4 @@
-//! The search: breadth first over all worlds, then backwards from the good ones.
+//! The search: breadth first over all states, then backwards from the goal states.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use super::steps::Steps;
 use super::terms::Map;
 use super::world::{Event, Setup, World, start};
 
-/// Most worlds of one run, so that a mistake in a setup ends before the memory does.
+/// The state limit of a run, so that a mistake in a setup fails before memory runs out.
 const MOST: usize = 60_000_000;
 
-/// What a search came to.
+/// The result of a search.
 #[derive(Debug)]
 pub(super) struct Searched {
     pub(super) states: usize,
@@ -19,7 +19,7 @@ pub(super) struct Searched {
     pub(super) seen: BTreeSet<&'static str>,
     /// The broken rule, with the steps that lead there.
     pub(super) broken: Option<(String, Vec<String>)>,
-    /// A world from which no good one can be reached, with the steps that lead there.
+    /// The steps to a state from which no goal state is reachable.
     pub(super) stuck: Option<Vec<String>>,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn search(setup: &Setup) -> Searched {
     }
 }
 
-/// The first world from which no good one can be reached.
+/// The first state from which no goal state is reachable.
 fn unreachable_good(count: usize, mut back: Vec<(u32, u32)>, good: Vec<u32>) -> Option<u32> {
     back.sort_unstable();
     back.dedup();

@@ -5,9 +5,9 @@ use quorate::bootstrap::{
     Standing, Step, Verdict, View, Waiting,
 };
 
-/// Every rule, reason and answer that must come up in some run. Not among them is what no server
-/// hears from another that keeps the rules and whose announcements are true: the answers
-/// `Malformed`, `Full`, `Stranger` and `Expects`, which have tests beside the code.
+/// Every rule, reason and answer that must come up in some run. The answers `Malformed`, `Full`,
+/// `Stranger` and `Expects` never occur between correct servers with accurate announcements, so
+/// they have unit tests instead.
 pub(super) const WANTED: [&str; 56] = [
     "ledger-lost",
     "write heard",
@@ -96,7 +96,7 @@ pub(super) fn decision(view: &View, decision: &Decision) -> &'static str {
     }
 }
 
-/// Rule 4 has something to say, which comes before rule 5.
+/// Whether rule 4 (a live server does not answer) applies. It takes precedence over rule 5.
 fn has_silent(view: &View) -> bool {
     view.alive().any(|peer| {
         peer.contact != Contact::Answered || matches!(peer.last_said, None | Some(Standing::Lost))

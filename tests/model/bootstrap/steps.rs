@@ -1,4 +1,4 @@
-//! What can happen next in a world: the frame, and what a server does by itself.
+//! Generates successor states: the main loop, and the steps that a server takes on its own.
 
 use quorate::bootstrap::{Ballot, Ledger, Raft, Seat};
 
@@ -9,19 +9,19 @@ use super::world::{
     Event, Lie, Next, PROPOSALS, Set, Setup, World, bit, cluster_of, has, place_of, raft_number,
 };
 
-/// How many servers one may have known, by who was there and who was lost.
+/// A cache of the electorate sizes that a server may report, by server, started set and lost set.
 pub(super) type Known = Map<(usize, Set, Set), Vec<u64>>;
 
-/// Everything that can happen next in a world.
+/// The successors of one state.
 pub(super) struct Steps<'a> {
     pub(super) setup: &'a Setup,
     pub(super) memo: &'a mut Memo,
     pub(super) code: &'a mut Code,
-    /// How many servers each may have known, by who is there and who is lost.
+    /// The electorate sizes that each server may report.
     pub(super) known: &'a mut Known,
     pub(super) world: World,
     pub(super) next: Vec<Next>,
-    /// What happens now is the word of one that is lost.
+    /// The current step delivers a message from a lost server.
     pub(super) is_late: bool,
 }
 
@@ -66,7 +66,7 @@ impl Steps<'_> {
         }
     }
 
-    /// An empty disk comes in the place of one that is lost.
+    /// Replaces a lost server with a server that has an empty disk.
     fn inherit(&mut self, own: usize) {
         let Some(before) = own.checked_sub(self.setup.servers) else {
             return;
@@ -129,7 +129,7 @@ impl Steps<'_> {
         }
     }
 
-    /// Puts a ledger on a disk and keeps the history of what it lets others say.
+    /// Writes a server's ledger, and records which messages it may have sent as a result.
     pub(super) fn write(&mut self, mut next: World, own: usize, ledger: u16) -> World {
         let before = self.code.ledgers.get(self.world.nodes[own].ledger);
         let after = self.code.ledgers.get(ledger);

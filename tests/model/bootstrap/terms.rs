@@ -1,4 +1,4 @@
-//! The words between the search and the code: small, equal and cheap to compare.
+//! Compact types that the search and the code under test exchange, cheap to compare and hash.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
@@ -7,15 +7,15 @@ use std::net::{Ipv4Addr, SocketAddr};
 use quorate::bootstrap::{Answer, Fate, Says, Server, Standing};
 use quorate::types::{NodeId, RaftId};
 
-/// Most servers of a world.
+/// The maximum number of servers in a run.
 pub(super) const SERVERS: usize = 6;
 
 /// How one server sees another when it decides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Seen {
-    /// It does not know it, except as an address that was not reached.
+    /// Known only as an address that was not reached.
     Address,
-    /// It does not know it at all.
+    /// Unknown.
     Not,
     /// Gossip sees it; it has not been asked.
     Unasked,
@@ -23,7 +23,7 @@ pub(super) enum Seen {
     Silent,
     /// It says this.
     Says(Standing),
-    /// It is down, or behind a cut, and last said this, if it ever spoke.
+    /// It is down or partitioned, with its last reported state, if any.
     Down(Option<Standing>),
 }
 
@@ -33,10 +33,10 @@ pub(super) type Sight = [Seen; SERVERS];
 /// What a server heard about the proposal that binds it: not asked, silent, or a fate.
 pub(super) type Fates = [Option<Option<Fate>>; SERVERS];
 
-/// Sees nobody.
+/// A view with no other servers.
 pub(super) const NOBODY: Sight = [Seen::Not; SERVERS];
 
-/// Was told nothing.
+/// No member has been asked.
 pub(super) const UNTOLD: Fates = [None; SERVERS];
 
 /// What a server does next.
@@ -49,7 +49,7 @@ pub(super) enum Act {
     Nothing,
 }
 
-/// What a tally comes to.
+/// The verdict of a tally.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Count {
     Pending,
@@ -58,7 +58,7 @@ pub(super) enum Count {
     Gone,
 }
 
-/// What the door says.
+/// The result of `admit` for a raft message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Door {
     Open,
@@ -66,7 +66,7 @@ pub(super) enum Door {
     Shut,
 }
 
-/// Values by number.
+/// Interns values as small indexes.
 #[derive(Debug)]
 pub(super) struct Numbers<T> {
     values: Vec<T>,
@@ -105,7 +105,7 @@ pub(super) struct Begun {
     pub(super) asked: u8,
 }
 
-/// Server `n`; with `twin` it is known under the name, address and node id of that one.
+/// Server `n`, with the name, address and node id of server `twin`.
 pub(super) fn server(n: usize, twin: usize) -> Server {
     let id = u128::try_from(twin).unwrap() + 1;
     let port = u16::try_from(twin).unwrap() + 8301;

@@ -105,7 +105,7 @@ impl Steps<'_> {
         }
     }
 
-    /// How many servers one may have known when it promised.
+    /// The electorate sizes that a server may have reported with its promise.
     fn electorates(&mut self, from: usize) -> Vec<u64> {
         if matches!(
             self.setup.lie,
@@ -118,7 +118,7 @@ impl Steps<'_> {
             return known.clone();
         }
         let mut known: Vec<u64> = Vec::new();
-        // Knowing little is the proposer's part; in a cut everybody's.
+        // With `Blind`, only the proposer has a partial view. In a partition any server may.
         let most = if self.setup.knowledge == Knowledge::Blind {
             1
         } else {
@@ -134,7 +134,7 @@ impl Steps<'_> {
         known
     }
 
-    /// The clusters that were there before add a server.
+    /// A pre-existing cluster adds this server.
     pub(super) fn old_raft(&mut self, own: usize) {
         if self.setup.living > usize::from(self.setup.is_other) {
             self.add(own, OLD_CLUSTER, OLD_RAFT);
@@ -161,7 +161,7 @@ impl Steps<'_> {
         self.push(own, "is added to an old cluster", next);
     }
 
-    /// Raft speaks to a server for a proposal, early or late.
+    /// Delivers a proposal's raft message to a server, possibly late.
     pub(super) fn raft(&mut self, own: usize, place: usize) {
         let cluster = cluster_of(place);
         let is_member = |n: &Node| self.code.ledgers.get(n.ledger).cluster() == Some(cluster);
@@ -200,7 +200,8 @@ impl Steps<'_> {
                     self.next
                         .push(Err(format!("I5: {own} holds other raft data")));
                 }
-                // Its own entry is written by `initialize` alone; a member's first one here.
+                // Only `initialize` writes the proposer's first entry. Other servers get theirs
+                // here.
                 let is_founder = self.ballot(place).proposer == raft_id(own);
                 let mut next = self.world;
                 if !is_founder {

@@ -1,9 +1,8 @@
-//! The world of the search: what is on every disk, what may still be on the wire, and what the run
-//! is about.
+//! The search state (disks and messages in flight) and the parameters of a run.
 //!
-//! Messages are never taken off the wire: one that is lost is never delivered, one that is doubled
-//! or late is delivered again. A server decides by anything that the others ever truthfully said,
-//! so no view is stored and every stale one is tried.
+//! Messages are never removed: a lost message is simply not delivered, and a duplicate is delivered
+//! again. A server may decide on anything that the others ever truthfully said, so views are not
+//! stored and every stale view is tried.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -17,19 +16,19 @@ use super::terms::{Door, SERVERS};
 /// Most proposals of a run.
 pub(super) const PROPOSALS: usize = 3;
 
-/// Raft of the cluster that was there before.
+/// Marks raft data of the pre-existing cluster.
 pub(super) const OLD_RAFT: u8 = 9;
 
-/// What raft of that cluster says.
+/// The envelope of that cluster's raft messages.
 pub(super) const OLD_CLUSTER: Speech = Speech {
     cluster: ClusterId::new(99),
     has_committed: true,
 };
 
-/// Raft of yet another cluster that was there before.
+/// Marks raft data of a second pre-existing cluster.
 pub(super) const OTHER_RAFT: u8 = 8;
 
-/// What raft of that cluster says.
+/// The envelope of that cluster's raft messages.
 pub(super) const OTHER_CLUSTER: Speech = Speech {
     cluster: ClusterId::new(98),
     has_committed: true,
@@ -38,16 +37,16 @@ pub(super) const OTHER_CLUSTER: Speech = Speech {
 /// A set of servers, one bit each.
 pub(super) type Set = u8;
 
-/// What the run is about.
+/// The parameters of a run.
 #[expect(
     clippy::struct_excessive_bools,
     reason = "switches of a run, each independent of the others"
 )]
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Setup {
-    /// Servers in the world at its beginning.
+    /// The initial number of servers.
     pub(super) servers: usize,
-    /// What each was told about founding; `bootstrap_expect` for the most part.
+    /// Each server's bootstrap setting.
     pub(super) expects: [Expectation; SERVERS],
     /// `bootstrap_safety`.
     pub(super) safety: Safety,
@@ -55,30 +54,30 @@ pub(super) struct Setup {
     pub(super) proposals: usize,
     /// What a server may not know of another: see [`Knowledge`].
     pub(super) knowledge: Knowledge,
-    /// How many servers, from the last of the beginning, are in a cluster already.
+    /// How many of the initial servers, counted from the last, are already in a cluster.
     pub(super) living: usize,
     /// The last of them is in yet another cluster.
     pub(super) is_other: bool,
-    /// The others have heard of the living cluster.
+    /// The others have heard of the pre-existing cluster.
     pub(super) has_heard: bool,
     /// Which servers may lose their disk or be gone for ever.
     pub(super) losses: Set,
     /// How many of them do at most.
     pub(super) most_lost: u32,
-    /// What comes in the place of one that is lost.
+    /// What replaces a lost server.
     pub(super) heir: Heir,
     /// Which servers may lose the ledger and keep the raft data.
     pub(super) ledger_losses: Set,
     /// Whether servers may end at `founding-blocked`, and say so.
     pub(super) may_block: bool,
-    /// Nothing goes wrong but the order of things: no crash, no time limit, no patience at its end.
+    /// No crashes or timeouts; only the order of events varies.
     pub(super) is_calm: bool,
     /// What is broken.
     pub(super) lie: Lie,
 }
 
 impl Setup {
-    /// All places for servers, those of the heirs among them.
+    /// The number of server slots, including replacements.
     pub(super) const fn places(&self) -> usize {
         match self.heir {
             Heir::Nobody => self.servers,
@@ -95,12 +94,12 @@ impl Setup {
     }
 }
 
-/// What comes in the place of a server that is lost: an empty disk, in any case.
+/// What replaces a lost server. A replacement always has an empty disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Heir {
     /// Nothing: it is gone for ever.
     Nobody,
-    /// A server that nobody has met.
+    /// A server with a new identity.
     Stranger,
     /// A server with the old name, address and node id: the same machine with its disk wiped.
     Namesake,
@@ -115,7 +114,7 @@ pub(super) enum Knowledge {
     Addresses,
     /// Some it has never heard of; the others have.
     Blind,
-    /// Some are taken for dead and are not: a cut that lasts.
+    /// Some live servers appear dead, as in a lasting partition.
     Cut,
 }
 
@@ -129,11 +128,11 @@ pub(super) enum Lie {
     ClusterDenied,
     /// Rule 1: a start forgets the cluster that was heard of.
     HeardForgotten,
-    /// Rule 2: whoever is here founds.
+    /// Rule 2: servers bootstrap without waiting for `bootstrap_expect`.
     TooFewFound,
-    /// Rule 3: whoever expects another number stops nobody.
+    /// Rule 3: a different `bootstrap_expect` does not block the bootstrap.
     MismatchIgnored,
-    /// Rule 4: whoever is silent stops nobody.
+    /// Rule 4: a silent server does not block the bootstrap.
     SilenceIgnored,
     /// Rule 5: those who say yes do not say how many servers they know.
     ElectorateUntold,
@@ -159,19 +158,19 @@ pub(super) enum Lie {
     NobodyRefuses,
     /// Rule 9: one more refusal is counted than there is.
     OneRefusalTooMany,
-    /// Rule 9: raft speaks to one that refused as if the founding had committed.
+    /// Rule 9: a member that refused admits raft messages as if the proposal had committed.
     RefusalBindsNot,
     /// Rule 9: a refusal is never lifted.
     NeverLifted,
     /// Rule 9: a member says that it never will promise, and does not write it.
     RenounceForgotten,
-    /// Rule 9: a server that cannot tell says that the founding is dead.
+    /// Rule 9: a server that cannot tell says that the proposal is dead.
     AnyoneEnds,
-    /// Rule 9: a proposer that comes back does not let go.
+    /// Rule 9: a proposer that returns does not release its dead proposal.
     ProposerHoldsOn,
-    /// Rule 9: a dead founding leaves its raft state.
+    /// Rule 9: the raft state of a dead proposal is not wiped.
     NotWiped,
-    /// Rule 10: `-bootstrap` looks at nobody.
+    /// Rule 10: `-bootstrap` ignores other servers.
     BootstrapLooksNot,
     /// I3: a member of a cluster promises.
     MemberPromises,
@@ -186,7 +185,7 @@ pub(super) struct Node {
     pub(super) ledger: u16,
     /// Number of its tally, plus one; 0 without.
     pub(super) tally: u16,
-    /// What raft holds: 0 nothing, else the place of the proposal plus one.
+    /// What raft holds: 0 nothing, else the index of the proposal plus one.
     pub(super) raft: u8,
 }
 
@@ -196,23 +195,24 @@ pub(super) struct World {
     pub(super) nodes: [Node; SERVERS],
     /// Numbers of the proposals that were begun, plus one.
     pub(super) begun: [u16; PROPOSALS],
-    /// Whom each was sent to.
+    /// Per proposal, the servers it was sent to.
     pub(super) asked: [Set; PROPOSALS],
-    /// Whose yes to it is on the wire.
+    /// Per proposal, the servers that sent a yes.
     pub(super) yes: [Set; PROPOSALS],
-    /// Who refused it at some time.
+    /// Per proposal, the servers that ever refused it.
     pub(super) refused: [Set; PROPOSALS],
-    /// Who let raft speak for it at some time.
+    /// Per proposal, the servers that ever started raft for it.
     pub(super) founding: [Set; PROPOSALS],
     /// Members on whose disk raft wrote its first entry at some time.
     pub(super) acked: [Set; PROPOSALS],
-    /// Who said that it is dead without a record of that; only if a rule is broken.
+    /// Per proposal, the servers that declared it dead without recording that. Empty unless a rule
+    /// is broken.
     pub(super) denied: [Set; PROPOSALS],
     /// Whether raft was initialised for it.
     pub(super) initialized: [bool; PROPOSALS],
-    /// Who is lost for ever.
+    /// The servers that are permanently lost.
     pub(super) lost: Set,
-    /// Who is or was there.
+    /// The servers that have ever started.
     pub(super) here: Set,
 }
 
@@ -245,7 +245,7 @@ pub(super) struct Event {
     pub(super) server: usize,
     pub(super) what: &'static str,
     pub(super) place: Option<usize>,
-    /// A word of a server that is lost meanwhile: it may arrive, but nobody can count on it.
+    /// The sender has since been lost. The message may arrive, but progress must not depend on it.
     pub(super) is_late: bool,
 }
 
@@ -302,7 +302,7 @@ pub(super) fn start(setup: &Setup, code: &mut Code) -> World {
     world
 }
 
-/// The place of a proposal among those that were begun.
+/// The index of a proposal among those that were begun.
 pub(super) fn place_of(proposal: &Proposal) -> Option<usize> {
     (0..PROPOSALS).find(|place| proposal.cluster == cluster_of(*place))
 }

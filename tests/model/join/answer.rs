@@ -24,7 +24,7 @@ pub(super) enum Contact {
 }
 
 /// How the look-ups and the joins of a source may end. The engine treats all sources alike, so it
-/// is enough that each way is open to one of them.
+/// is enough that each outcome is possible for one of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Ways {
     pub(super) lookups: &'static [Lookup],

@@ -1,5 +1,4 @@
-//! What a run shows, in words, and what must be shown by some run, else the model is hollow (house
-//! style, 2.2).
+//! Coverage labels. Each must occur in some run, or the properties could hold vacuously.
 
 use quorate::join::{Action, Activity, Ended, Notice, Outcome, Phase, Source, Waker};
 
@@ -40,7 +39,7 @@ pub(super) const EXPECTED: [&str; 31] = [
     "no reason",
 ];
 
-/// What a move shows, in words.
+/// The labels that a step covers.
 pub(super) fn moves(done: &[Action]) -> impl Iterator<Item = &'static str> {
     done.iter().filter_map(|action| match action {
         Action::Notice(notice) => Some(notice_label(*notice)),
@@ -48,7 +47,7 @@ pub(super) fn moves(done: &[Action]) -> impl Iterator<Item = &'static str> {
     })
 }
 
-/// What a state shows, in words.
+/// The labels that a state covers.
 pub(super) fn state(world: &World) -> impl Iterator<Item = &'static str> {
     let phase = match world.engine.phase() {
         Phase::New => "phase new",

@@ -83,7 +83,8 @@ const fn bounds(lookups: u8, alarms: u8) -> Bounds {
     Bounds { lookups, alarms }
 }
 
-/// The three worlds: what each source may answer is spread over them, to keep each small.
+/// Three configurations. The sources' possible answers are split among them to keep each search
+/// small.
 fn worlds() -> [(&'static str, World); 3] {
     use Contact::{Nobody, Others};
     use Lookup::{Complete, Failed, Misconfigured, WithGaps};

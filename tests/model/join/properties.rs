@@ -7,8 +7,8 @@ use quorate::types::Address;
 use super::answer::{Contact, address, event};
 use super::world::{SOURCES, Step, Work, WorkKind, World};
 
-/// Moves of a friendly world within which every engine must rest: a start, a leader, three for
-/// each source (it wakes, resolves, joins), a member where no source has hope, and the check.
+/// The number of fault-free steps within which every engine must rest: the start, a leader, three
+/// per source (wake, resolve, join), an incoming join if no source can work, and the check.
 const KIND_MOVES: usize = 10;
 
 /// What was violated, if anything.
@@ -41,8 +41,8 @@ fn holds(condition: bool, what: &str) -> Verdict {
     }
 }
 
-/// Answers to anything but the newest work of an owner, however late, change nothing. So a source
-/// never has two tokens that both count.
+/// Results of anything but the latest action of a source or refresh change nothing, so a source
+/// never has two valid tokens.
 fn what_is_over_has_no_effect(world: &World, tokens: &[Token]) -> Verdict {
     for token in tokens {
         let owner = token.source().map_or(SOURCES, |id| usize::from(id.0));
@@ -79,7 +79,7 @@ fn stop_stops(world: &World) -> Verdict {
     Ok(())
 }
 
-/// From rest only the refresh, an alarm, an operator and the end have an effect.
+/// A resting engine reacts only to the refresh, an alarm, an operator or a stop.
 fn rest_is_left_for_a_reason(
     before: &World,
     step: &Step,
@@ -105,7 +105,7 @@ fn rest_is_left_for_a_reason(
     )
 }
 
-/// A source that can be asked has something new to say.
+/// Whether the step reports a change of an idle source.
 fn is_news(before: &World, step: &Step) -> bool {
     let Step::Happen(Event::Changed(id)) = step else {
         return false;
@@ -114,7 +114,7 @@ fn is_news(before: &World, step: &Step) -> bool {
     source.is_some_and(|source| source.activity() == Activity::Idle)
 }
 
-/// A join is noticed when others took part and only then.
+/// A join is reported only if other agents took part.
 fn notices_are_true(before: &World, step: &Step, done: &[Action]) -> Verdict {
     let joins = |action: &Action| matches!(action, Action::Notice(Notice::Joined { .. }));
     let may_join = matches!(step, Step::Join(_, Contact::Others));
@@ -128,8 +128,8 @@ fn notices_are_true(before: &World, step: &Step, done: &[Action]) -> Verdict {
     )
 }
 
-/// The agent ends only if a source that may fail only later failed at first, or if an operator set
-/// a limit, nothing was ever joined and no source is left.
+/// The agent ends only if a `Once` source failed its first attempt, or if an operator set a limit,
+/// nothing was ever joined and no source is left.
 fn giving_up_is_justified(after: &World, done: &[Action]) -> Verdict {
     for action in done {
         let Action::GiveUp(outcome) = action else {
@@ -184,7 +184,8 @@ fn attempts_are_limited(before: &World, after: &World) -> Verdict {
     )
 }
 
-/// Whatever the engine waits for is the newest work of its owner, which the driver will answer.
+/// The engine only waits for the latest action of a source or refresh, which the driver will
+/// answer.
 fn awaited_work_can_be_answered(after: &World) -> Verdict {
     for (place, source) in after.engine.sources().iter().enumerate() {
         let awaited = match source.activity() {
@@ -205,8 +206,8 @@ fn awaited_work_can_be_answered(after: &World) -> Verdict {
     Ok(())
 }
 
-/// While others or a leader are missing, every source is at work or has ended; and one that is
-/// exhausted has no place in an engine that was joined.
+/// While the agent lacks members or a leader, every source is active or has ended. After the first
+/// join no source is exhausted.
 fn nothing_is_left_undone(after: &World) -> Verdict {
     if after.engine.phase() != Phase::Seeking || (after.is_joined && after.is_leader_known) {
         return Ok(());
@@ -248,7 +249,7 @@ fn evidence_is_what_was_said(after: &World) -> Verdict {
     Ok(())
 }
 
-/// From every state: if the world turns friendly, the engine rests soon.
+/// From every state, the engine soon rests once faults stop.
 fn a_kind_world_brings_rest(after: &World) -> Verdict {
     let mut world = after.clone();
     for _ in 0..KIND_MOVES {

@@ -1,5 +1,5 @@
-//! A driver that answers in any order, late or twice, and surroundings that do as they like. Beside
-//! the engine it keeps its own account of what happened, simple enough to be seen right.
+//! A driver that answers in any order, late or twice, in an arbitrary environment. It keeps a
+//! simple record of what happened, to check the engine against.
 
 use std::num::NonZeroU32;
 
@@ -15,13 +15,13 @@ pub(super) const SOURCES: usize = 2;
 /// One move of the driver or of the surroundings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    /// A look-up ends so.
+    /// A lookup ends with this result.
     Resolve(Work, Lookup),
-    /// A join ends so.
+    /// A join ends with this result.
     Join(Work, Contact),
     /// A sleep ends.
     Wake(Work),
-    /// Something that is no answer.
+    /// An external event.
     Happen(Event),
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Work {
     pub(super) token: Token,
-    /// Place of the source; `SOURCES` for the refresh.
+    /// Index of the source; `SOURCES` for the refresh.
     pub(super) owner: usize,
     pub(super) kind: WorkKind,
 }
@@ -45,13 +45,13 @@ pub(super) enum WorkKind {
 /// What bounds a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Bounds {
-    /// Look-ups of one source after which nobody wakes it again.
+    /// The number of lookups after which a source is no longer woken.
     pub(super) lookups: u8,
-    /// Alarms in one run; facts may come as often as they like.
+    /// The limit on `ALARMS` events in a run. `FACTS` events are unlimited.
     pub(super) alarms: u8,
 }
 
-/// The account of one source.
+/// The model's own record of one source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct Account {
     /// Look-ups in this run.
@@ -66,7 +66,7 @@ pub(super) struct Account {
     pub(super) is_proven: bool,
 }
 
-/// The engine, the work at hand, and the account of what happened.
+/// The engine, its pending actions, and the model's record of what happened.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct World {
     pub(super) engine: Engine,
@@ -158,7 +158,7 @@ impl World {
         (next, done)
     }
 
-    /// Keeps worlds equal that differ only in what nobody asks for any more.
+    /// Clears fields that no property reads any more, so that equivalent states compare equal.
     fn forget_what_no_longer_matters(&mut self) {
         for (account, kind) in self.accounts.iter_mut().zip(self.kinds) {
             account.is_proven &= kind == Kind::Once;
@@ -210,7 +210,7 @@ impl World {
             Event::Isolated => self.is_joined = false,
             _ => {}
         }
-        // An alarm that nobody noticed may come as often as it likes.
+        // An alarm without effect does not count against the limit.
         if is_heard && ALARMS.contains(event) {
             self.alarms += 1;
         }
@@ -240,7 +240,8 @@ impl World {
         }
     }
 
-    /// What a friendly world would do next: start, know a leader, and answer well what is awaited.
+    /// The next fault-free step: start, learn of a leader, or complete a pending action
+    /// successfully.
     pub(super) fn kind_step(&self) -> Option<Step> {
         if self.engine.phase() == Phase::New {
             return Some(Step::Happen(Event::Started));
@@ -261,7 +262,7 @@ const fn is_quiet(activity: Activity) -> bool {
 }
 
 impl Work {
-    /// The work, done so that its answer could do most.
+    /// The successful completion of this work, which has the greatest effect on the engine.
     pub(super) fn done_well(&self) -> Step {
         match self.kind {
             WorkKind::Resolve => Step::Resolve(*self, Lookup::Complete),
