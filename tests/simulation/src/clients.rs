@@ -22,7 +22,7 @@ async fn pause() {
     sleep(Duration::from_millis(ms)).await;
 }
 
-/// Writes 1, 2, 3 and so on to a key; a new key after every write of which the end is not known.
+/// Writes 1, 2, 3 and so on to a key; switches to a new key after a write whose outcome is unknown.
 pub async fn write(name: String, net: Net, process: Process, history: History) {
     let mut series = 0;
     loop {
@@ -43,7 +43,7 @@ pub async fn write(name: String, net: Net, process: Process, history: History) {
     }
 }
 
-/// Reads keys that anybody wrote, and fails the run if one does not hold what it must.
+/// Reads keys written by any client, and fails the run on a read that is not linearizable.
 pub async fn read(net: Net, process: Process, history: History) {
     loop {
         pause().await;

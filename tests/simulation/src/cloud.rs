@@ -1,5 +1,5 @@
-//! A cloud's API as it is seen from one computer: Hetzner's list of servers, which is one of the
-//! simplest, with the servers that the network's view of that computer holds.
+//! A simulated cloud API. It imitates Hetzner's server list, one of the simplest, and lists the
+//! servers that are currently visible to the calling computer.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -11,10 +11,10 @@ use tokio::time::sleep;
 
 use crate::net::Net;
 
-/// What an agent joins through this API.
+/// The `retry_join` entry for this API.
 pub const JOIN: &str = "provider=hetzner api_token=simulated";
 
-/// How long the API thinks, in milliseconds.
+/// The API's latency, in milliseconds.
 const THINKS_MS: std::ops::RangeInclusive<u64> = 50..=500;
 
 /// The API, asked from one address.

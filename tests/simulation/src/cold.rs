@@ -1,11 +1,11 @@
-//! A cold start in good weather, under a source that shows the others late (demand study, A1): three
-//! servers that expect three, five that expect five, six that expect three. Nothing fails; what is asked
-//! for is how soon they are one cluster.
+//! A cold start without faults, with a source that lists the other servers late: three servers that
+//! expect three, five that expect five, or six that expect three. Measures how soon they form one
+//! cluster.
 //!
-//! *Enough*: so many servers run that a founding has its number, they are tied together by what
-//! their sources show them at this moment, and they are more than half of all addresses that those
-//! sources list, which is the consent that a founding needs (design, section 5, rule 5). From the moment on at
-//! which there are enough, without a break, there must be a leader within [`LED_MS`].
+//! There are *enough* servers when `bootstrap_expect` of them run, their sources' current lists
+//! connect them, and they are more than half of all addresses in those lists (rule 5 in
+//! `src/docs/one-cluster.md`). There must be a leader before that has held continuously for
+//! [`LED_MS`].
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -24,13 +24,13 @@ use crate::world::World;
 const FAMILY: char = 'x';
 /// How long the servers take to start, in milliseconds.
 const START_MS: u64 = 20_000;
-/// How long a source keeps anything from a server, in milliseconds.
+/// The longest delay before a source lists a server, in milliseconds.
 const LATE_MS: u64 = 15_000;
-/// How soon there must be a leader once there are enough, in milliseconds.
+/// How soon there must be a leader once there are enough servers, in milliseconds.
 const LED_MS: u64 = 5_000;
-/// How soon all must have joined once all run and all is shown, in milliseconds.
+/// How soon all servers must have joined once all are running and listed, in milliseconds.
 const JOINED_MS: u64 = 30_000;
-/// How often is looked, in milliseconds.
+/// The interval between checks, in milliseconds.
 const LOOK_MS: u64 = 50;
 
 /// A cold start under way.
@@ -41,9 +41,9 @@ pub struct Cold {
     expect: usize,
     /// Sources list servers before they run, as clouds list machines that still boot.
     is_early: bool,
-    /// Since when there have been enough.
+    /// Since when there have been enough servers.
     enough_since: Option<u64>,
-    /// How long there had been enough when somebody first knew a leader.
+    /// The time from enough servers until the first server knew a leader.
     led_ms: Option<u64>,
 }
 
@@ -51,9 +51,9 @@ pub struct Cold {
 #[derive(Debug)]
 struct Server {
     starts: u64,
-    /// From when on others are shown it.
+    /// When it appears in the other servers' sources.
     shown: u64,
-    /// From when on it is shown some, and all.
+    /// When its own source starts to list some servers, and all servers.
     some_from: u64,
     all_from: u64,
     some: BTreeSet<usize>,
@@ -69,7 +69,7 @@ pub struct Figures {
 }
 
 impl Cold {
-    /// Sets the scene.
+    /// Creates the scenario for a seed.
     pub fn new(seed: u64) -> Self {
         let mut world = World::new();
         let (count, expect) = match seed % 3 {
@@ -147,7 +147,7 @@ impl Cold {
         }
     }
 
-    /// Lets a little time go on.
+    /// Advances time by one step.
     fn step(&mut self) {
         let now = self.world.now;
         for at in 0..self.servers.len() {
@@ -173,8 +173,8 @@ impl Cold {
         self.world.computers[at].ip
     }
 
-    /// Whom the source of a server lists now: itself alone, or so many that no two founders' lists are
-    /// apart.
+    /// The servers that a server's source lists now: only itself, or enough that the lists of any
+    /// two proposers overlap.
     fn view(&self, at: usize) -> BTreeSet<usize> {
         let listed = self.listed(at);
         if listed.len() < least(self.servers.len(), self.expect) {
@@ -183,7 +183,7 @@ impl Cold {
         listed
     }
 
-    /// Whom it would list if it could list any number.
+    /// The servers that it would list without that minimum.
     fn listed(&self, at: usize) -> BTreeSet<usize> {
         let (server, now) = (&self.servers[at], self.world.now);
         let is_shown = |other: usize| {
@@ -191,13 +191,14 @@ impl Cold {
             let is_there = self.is_early || now >= self.servers[other].shown;
             now >= server.some_from && is_told && is_there
         };
-        // The subset may leave out the server itself; before it, there is nobody else.
+        // The partial list may omit the server itself. Before that stage, the source lists only the
+        // server itself.
         (0..self.servers.len())
             .filter(|other| is_shown(*other) || (*other == at && now < server.some_from))
             .collect()
     }
 
-    /// Whether there are enough now, as the module says it.
+    /// Whether there are enough servers now, as defined in the module documentation.
     fn is_enough(&self) -> bool {
         let views: Vec<_> = (0..self.servers.len()).map(|at| self.view(at)).collect();
         let is_on = |at: &usize| self.world.computers[*at].is_on();
@@ -241,9 +242,9 @@ impl Server {
     }
 }
 
-/// The least number of servers that a source lists beside the listing of the server alone. Of twice the
-/// expected, halves that see nothing of each other may found two clusters, which no rule prevents:
-/// there a list is more than half.
+/// The minimum size of a partial list. With twice the expected number of servers, two halves that
+/// do not see each other may create two clusters, which no rule prevents. In that case a list must
+/// contain more than half.
 const fn least(count: usize, expect: usize) -> usize {
     if count >= 2 * expect {
         count / 2 + 1
@@ -257,7 +258,7 @@ fn knows_leader(computer: &Computer) -> bool {
     matches!(answer, Some(Some(Ok(Some(_)))))
 }
 
-/// Fails if an agent that sees nobody else says that it has joined, in any of the ways it has.
+/// Fails if an agent with no other live member claims in any way to have joined.
 fn check_alone(computer: &Computer) {
     let name = &computer.role.name;
     if alive(computer) > 1 {

@@ -24,7 +24,7 @@ const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// Clients that write, beside each agent.
 const WRITERS: usize = 2;
 
-/// What an agent is told to be.
+/// An agent's configuration.
 #[derive(Debug, Clone)]
 pub struct Role {
     /// The name of its node, unique in its family.
@@ -35,20 +35,20 @@ pub struct Role {
     pub expect: Option<u32>,
     /// `reconnect_timeout`: how long a failed member is kept.
     pub reconnect: Duration,
-    /// What else its command line says.
+    /// Additional command-line arguments.
     pub words: Vec<String>,
 }
 
 /// A computer.
 #[derive(Debug)]
 pub struct Computer {
-    /// What its agent is told to be.
+    /// Its agent's configuration.
     pub role: Role,
     /// Its address.
     pub ip: IpAddr,
     /// Its disk.
     pub disk: Disk,
-    /// It is a copy of another one's disk, which must not take part.
+    /// It runs on a copy of another computer's disk, and must be kept out of the cluster.
     pub is_copy: bool,
     life: Option<Life>,
     paused: bool,
@@ -116,7 +116,7 @@ impl Computer {
         self.life.as_ref()?.process.node()
     }
 
-    /// Calls into the agent, in the time of its process.
+    /// Calls into the agent inside its runtime, so that its clock applies.
     pub fn with<T>(&self, call: impl FnOnce(&dyn Node) -> T) -> Option<T> {
         let life = self.life.as_ref()?;
         let node = life.process.node()?;
@@ -186,7 +186,7 @@ impl Computer {
         self.paused = self.life.is_some();
     }
 
-    /// Lets it go on; its clock has gone on without it.
+    /// Resumes the process and advances its clock by the time it was paused.
     pub fn resume(&mut self, now: u64) {
         self.paused = false;
         if let Some(life) = &self.life {
@@ -206,7 +206,7 @@ impl Computer {
         }
     }
 
-    /// Cuts the power; nobody is told, and what was not synced may be gone.
+    /// Cuts the power. Peers are not notified, and unsynced writes may be lost.
     pub fn cut_power(&mut self, net: &Net) {
         self.paused = false;
         net.power_off(self.ip);

@@ -1,5 +1,5 @@
-//! A simulated disk: what was synced stays, of what was not a power cut leaves some beginning, which
-//! every other time is nothing.
+//! A simulated disk. A power cut keeps all synced writes. Half the time it loses all unsynced
+//! writes; otherwise it keeps a random prefix of them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,9 +23,9 @@ struct Inner {
     /// Counts changes of files.
     changes: u64,
     journal: Vec<Vec<u8>>,
-    /// How many entries of the journal last.
+    /// How many entries of the journal are durable.
     synced: usize,
-    /// When the last sync that was asked for ends, in this life of the computer.
+    /// When the latest sync of the current process completes.
     busy_until: Option<Instant>,
     life: u64,
     slowest_ms: u64,
@@ -65,7 +65,7 @@ impl Disk {
         copy
     }
 
-    /// The process that used it is gone: its writes were with the system, and last.
+    /// The process has exited. Its writes survive, because the operating system has them.
     pub fn end_life(&self) {
         let mut inner = self.inner();
         inner.life += 1;
@@ -73,7 +73,7 @@ impl Disk {
         inner.synced = inner.journal.len();
     }
 
-    /// The power is cut: of what was not synced, a beginning of any length is there.
+    /// Simulates a power cut, which keeps a random prefix of the unsynced writes.
     pub fn cut_power(&self) {
         let mut inner = self.inner();
         let (synced, all) = (inner.synced, inner.journal.len());
@@ -87,7 +87,7 @@ impl Disk {
         self.end_life();
     }
 
-    /// How many entries of the journal a power cut may take.
+    /// How many entries of the journal a power cut may lose.
     pub fn unsynced(&self) -> usize {
         let inner = self.inner();
         inner.journal.len() - inner.synced
@@ -162,7 +162,8 @@ impl Store for Disk {
     fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
         let mut inner = self.inner();
         let (count, life) = (inner.journal.len(), inner.life);
-        // One after another, and never two in one millisecond: tokio's timer keeps no order there.
+        // Syncs complete in order and at least 1 ms apart, because tokio does not order timers
+        // within a millisecond.
         let ready = Instant::now() + inner.delay();
         let after = inner.busy_until.map(|at| at + Duration::from_millis(1));
         let until = after.map_or(ready, |after| after.max(ready));

@@ -1,4 +1,5 @@
-//! Chance by a seed, for all of the process: the system's source of randomness is replaced.
+//! Makes the whole process deterministic by replacing the system's source of randomness with a
+//! seeded generator.
 //!
 //! Everything here that is random asks the system for a seed in the end: `rand`, the hash maps of
 //! the standard library, tokio's `select!`, openraft. With this function in its place a process that
@@ -8,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 static STATE: AtomicU64 = AtomicU64::new(0);
 
-/// Says which chance the process has from now on. To be called before anything is random.
+/// Sets the seed. Call it before anything uses randomness.
 pub fn seed(seed: u64) {
     STATE.store(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15), Ordering::SeqCst);
 }

@@ -1,10 +1,10 @@
-//! What clients asked and were told, and whether one register per key explains it.
+//! The clients' operations, and a check that each key behaves as a linearizable register.
 //!
-//! Each key has one writer, which counts up and never writes again to a key of which a write came to
-//! nothing it could know. So the values of a key are ordered, at most the last is uncertain, and
-//! linearizability is three plain rules (after Herlihy and Wing, 1990): a read gives no less than what was
+//! Each key has one writer, which counts up and abandons the key after a write with an unknown
+//! outcome. So the values of a key are ordered, at most the last is uncertain, and linearizability
+//! is three plain rules (after Herlihy and Wing, 1990): a read gives no less than what was
 //! acknowledged before it began, no more than what was begun before it ended, and no less than any
-//! read that ended before it began. Two things of one tick are not ordered.
+//! read that ended before it began. Events in the same tick are not ordered.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,7 @@
-//! Whole agents in simulated weather: `simulate SEED` runs one season and tells its story,
-//! `simulate --cold SEED` one cold start in good weather; with `--quiet` before it only how it ended is
-//! said. `simulate --many N [FIRST]` runs both for many seeds, each in a process of its own, since
-//! chance is the process's.
+//! Simulates whole agents. `simulate SEED` runs one *season* (a run with random faults) and prints
+//! its trace. `simulate --cold SEED` runs one cold start without faults. A leading `--quiet` prints
+//! only the result. `simulate --many N [FIRST]` runs both for many seeds, each in its own process,
+//! because the seed is global to the process.
 //!
 //! Exit code 0: everything held; 1: something broke, and the command that shows it was printed.
 
@@ -34,9 +34,9 @@ enum Run {
     Cold,
 }
 
-/// The words before the figures of a cold start.
+/// The output label of a cold start's time to a leader.
 const LED: &str = "led";
-/// The same.
+/// The output label of a cold start's time until all have joined.
 const JOINED: &str = "joined";
 
 /// The longest times of the cold starts so far, in milliseconds.

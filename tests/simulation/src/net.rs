@@ -72,7 +72,7 @@ struct Inner {
     pipes: BTreeMap<u64, Pipe>,
     next_pipe: u64,
     dials: BTreeMap<u64, Dialling>,
-    /// Which computers have power, and for how many lives they have had it.
+    /// For each address, whether it has power, and a counter that grows with each power change.
     lives: BTreeMap<IpAddr, (bool, u64)>,
     views: BTreeMap<IpAddr, Vec<IpAddr>>,
     next_port: u16,
@@ -168,19 +168,19 @@ impl Net {
         self.inner().cuts.insert((from, to, what));
     }
 
-    /// Mends all cuts.
+    /// Restores all cut links.
     pub fn heal(&self) {
         self.inner().cuts.clear();
     }
 
-    /// Gives an address power, as a new life.
+    /// Powers an address on. Its earlier connections are no longer valid.
     pub fn power_on(&self, ip: IpAddr) {
         let mut inner = self.inner();
         let life = inner.lives.get(&ip).map_or(0, |(_, life)| *life);
         inner.lives.insert(ip, (true, life + 1));
     }
 
-    /// Takes the power from an address: nothing says good-bye.
+    /// Powers an address off without notifying its peers.
     pub fn power_off(&self, ip: IpAddr) {
         let mut inner = self.inner();
         let life = inner.lives.get(&ip).map_or(0, |(_, life)| *life);
@@ -190,7 +190,7 @@ impl Net {
         let (gone, kept) = all.into_iter().partition(|(addr, _)| addr.ip() == ip);
         inner.listeners = kept;
         drop(inner);
-        // Streams that nobody accepted look into the network when they are dropped.
+        // Dropping unaccepted streams locks the network, so do it after releasing the lock.
         drop::<BTreeMap<SocketAddr, Listening>>(gone);
     }
 

@@ -1,5 +1,5 @@
-//! What must hold after every step, whatever happened: the invariants of the design, section 5, as
-//! far as they show on disks, in member lists and in raft configurations.
+//! Checks the invariants of `src/docs/one-cluster.md` throughout a run, as far as they are visible
+//! on disks, in member lists and in raft configurations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct Oracle {
     ledgers: BTreeMap<usize, (u64, Ledger)>,
     /// The clusters that a disk of each family was ever a member of.
     clusters: BTreeMap<char, BTreeSet<ClusterId>>,
-    /// The term of each disk that is a member, and who led a cluster in a term.
+    /// Each member's term, and the leader of each cluster and term.
     terms: BTreeMap<usize, u64>,
     leaders: BTreeMap<(ClusterId, u64), usize>,
     told: BTreeSet<String>,
@@ -38,7 +38,7 @@ impl Oracle {
         }
     }
 
-    /// Forgets what was on a disk that was wiped by the weather.
+    /// Forgets a disk that a fault has wiped.
     pub fn wiped(&mut self, at: usize) {
         self.ledgers.remove(&at);
         self.terms.remove(&at);
@@ -162,7 +162,7 @@ pub fn configuration(computer: &Computer) -> Option<RaftConfiguration> {
     answer.ok()
 }
 
-/// How many members an agent holds for alive.
+/// How many members an agent considers alive.
 pub fn alive(computer: &Computer) -> usize {
     let members = computer.with(|node| node.members()).unwrap_or_default();
     let is_alive = |status| status == MemberStatus::Alive;

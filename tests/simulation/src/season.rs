@@ -1,4 +1,4 @@
-//! A season: who there is, and what weather they meet, all by the seed.
+//! A season: one run whose agents and faults are all derived from the seed.
 
 mod happen;
 mod kinds;
@@ -12,12 +12,12 @@ use crate::net::Weather;
 use crate::world::World;
 use kinds::{KINDS, Kind};
 
-/// How long the weather lasts, in milliseconds.
+/// How long faults are injected, in milliseconds.
 const SEASON_MS: u64 = 40_000;
 
-/// The longest time of a sync on the disks of a season, in milliseconds; one of these.
+/// Each season picks one of these as its disks' maximum sync time, in milliseconds.
 const SLOWEST_MS: [u64; 4] = [4, 4, 60, 300];
-/// What the agents of a season are told: little patience and short logs, so that more comes up in less time.
+/// The agents' arguments: short timeouts and short logs, so that more happens in less time.
 const WORDS: [&str; 5] = [
     "--retry-join=servers.example",
     "--retry-interval=10s",
@@ -28,17 +28,18 @@ const WORDS: [&str; 5] = [
 /// How long failed members are kept in seasons with a `LongCut`.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(10);
 
-/// Something that ends later.
+/// A scheduled event, usually the end of a fault.
 #[derive(Debug)]
 enum Later {
     Heal,
-    /// The end of a `LongCut`, with who was on one side of it.
+    /// The end of a `LongCut`, with the computers on one side of it.
     Reunite(Vec<usize>),
     Calm,
     Resume(usize),
     Start(usize),
     End(usize),
-    /// Nothing else happens so soon after a copy: a claim of one that has ended waits for 10 s.
+    /// Ends the fault-free pause after a `Copy`, whose claim to the node's identity lingers for
+    /// 10 s.
     Rest,
     DiskGood(usize),
     See(usize, Sight),
@@ -58,13 +59,13 @@ pub struct Season {
     kinds: Vec<Kind>,
     last_wipe: u64,
     slowest_ms: u64,
-    /// When the weather ends.
+    /// When fault injection ends.
     until: u64,
     had_long_cut: bool,
 }
 
 impl Season {
-    /// Sets the scene.
+    /// Creates the scenario for a seed.
     pub fn new(seed: u64) -> Self {
         let mut world = World::new();
         let mut season_of: Vec<Kind> = KINDS.to_vec();
@@ -100,7 +101,7 @@ impl Season {
         season
     }
 
-    /// Brings in a family: its computers start within some time, and see each other by and by.
+    /// Adds a family. Its computers start at random times and gradually appear in each other's DNS.
     fn cast(&mut self, family: char, (servers, expect): (u32, u32), clients: u32, seed: u64) {
         let spread = if seed.is_multiple_of(2) {
             1_000
@@ -134,8 +135,8 @@ impl Season {
             let start = self.world.rng.random_range(0..=spread);
             self.later.push((start, Later::Start(at)));
             let some = start + self.world.rng.random_range(0..=5_000);
-            // Of more than twice the expected, two parts that each see too little may found two clusters:
-            // what no rule promises is not asked for.
+            // With more than twice the expected number of servers, partial views could create two
+            // clusters. No rule prevents that, so skip the partial view.
             if servers <= 2 * expect {
                 self.later.push((some, Later::See(at, Sight::Some)));
             }
@@ -144,7 +145,7 @@ impl Season {
         }
     }
 
-    /// Runs the season and the calm after it.
+    /// Runs the faults and then the recovery period.
     pub fn run(mut self) {
         let mut next = self.world.rng.random_range(0..8_000);
         while self.world.now < self.until {
@@ -164,7 +165,7 @@ impl Season {
         self.world.settle();
     }
 
-    /// Ends everything that was to end later, at once.
+    /// Ends all remaining faults at once.
     fn calm(&mut self) {
         self.world.tell("the weather ends");
         for (_, later) in std::mem::take(&mut self.later) {

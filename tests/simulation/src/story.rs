@@ -17,24 +17,24 @@ static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 thread_local! {
     static SPEAKER: RefCell<String> = const { RefCell::new(String::new()) };
     static NOW: Cell<u64> = const { Cell::new(0) };
-    /// A sum over everything that happened, to compare two runs.
+    /// A hash of the whole trace, to compare two runs.
     static SUM: Cell<u64> = const { Cell::new(0xCBF2_9CE4_8422_2325) };
 }
 
-/// Begins to listen to agents and panics; prints what is told if asked to.
+/// Starts capturing agents' logs and panics. Prints the trace if `is_told`.
 pub fn begin(is_told: bool) {
     IS_TOLD.store(is_told, Ordering::Relaxed);
     tracing_subscriber::registry().with(Lines).init();
     std::panic::set_hook(Box::new(|panic| fail(&format!("panic: {panic}"))));
 }
 
-/// Says whose turn it is and what time.
+/// Sets the name and time for the following trace lines.
 pub fn set_speaker(name: &str, now: u64) {
     SPEAKER.with_borrow_mut(|speaker| name.clone_into(speaker));
     NOW.set(now);
 }
 
-/// Tells one thing.
+/// Adds a line to the trace.
 pub fn tell(text: &str) {
     let now = NOW.get();
     let line = SPEAKER
@@ -49,7 +49,7 @@ pub fn tell(text: &str) {
     }
 }
 
-/// Notes that something broke a promise.
+/// Records a violated invariant.
 pub fn fail(text: &str) {
     tell(&format!("BROKEN: {text}"));
     let now = NOW.get();
@@ -69,12 +69,12 @@ pub fn failures() -> Vec<String> {
     FAILURES.lock().unwrap().clone()
 }
 
-/// A number that two runs share only if they told the same.
+/// The hash of the trace so far.
 pub fn sum() -> u64 {
     SUM.get()
 }
 
-/// Takes the log lines of agents into the story.
+/// Adds the agents' log lines to the trace.
 struct Lines;
 
 impl<S: Subscriber> Layer<S> for Lines {

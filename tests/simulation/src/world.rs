@@ -1,4 +1,5 @@
-//! The world: computers of one or two families, the network between them, and time.
+//! The simulated world: computers, the network and time. A *family* is a group of agents meant to
+//! form one cluster; a run has one or two.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -20,18 +21,18 @@ use crate::net::{Net, TICK_MS};
 use crate::oracle::{Oracle, alive, configuration};
 use crate::story;
 
-/// How often the oracle looks, in milliseconds.
+/// The interval between invariant checks, in milliseconds.
 const LOOK_MS: u64 = 50;
-/// How long the calm after the weather may take until all is well.
+/// The time allowed for recovery after the last fault, in milliseconds.
 const CALM_MS: u64 = 150_000;
 
-/// Everything there is.
+/// The whole state of a simulation.
 pub struct World {
     /// The network.
     pub net: Net,
     /// All computers that ever were, by number.
     pub computers: Vec<Computer>,
-    /// Chance for whoever makes the weather.
+    /// The random generator for fault injection.
     pub rng: StdRng,
     /// The time in milliseconds.
     pub now: u64,
@@ -87,7 +88,7 @@ impl World {
         number
     }
 
-    /// Says what happened, in the world's own voice.
+    /// Adds a line to the trace under the name `world`.
     pub fn tell(&self, text: &str) {
         story::set_speaker("world", self.now);
         story::tell(text);
@@ -133,7 +134,7 @@ impl World {
         }
     }
 
-    /// Lets time go on.
+    /// Advances the simulation to a time.
     pub fn run_until(&mut self, until: u64) {
         while self.now < until {
             self.now += TICK_MS;
@@ -152,7 +153,7 @@ impl World {
         }
     }
 
-    /// Whether every server of a family is a voter that keeps up, and nobody is away.
+    /// Whether every server of a family is a voter that keeps up, and all its agents are running.
     pub fn is_whole(&self, family: char) -> bool {
         let ours = |c: &&Computer| c.role.family == family && !c.is_copy;
         let servers = self.servers(family).len();
@@ -187,12 +188,12 @@ impl World {
         self.is_whole(family) && ours.iter().all(sees_all)
     }
 
-    /// Fails if somebody still lists a member that was across a long cut.
+    /// Fails if any agent still lists a member from the other side of a `LongCut`.
     pub fn check_forgotten(&self, side: &[usize]) {
         let number = |ip: IpAddr| self.computers.iter().position(|c| c.ip == ip);
         for (at, computer) in self.computers.iter().enumerate() {
             let members = computer.with(|node| node.members()).unwrap_or_default();
-            // A dead server that autopilot took out is made to leave, which is kept for a day.
+            // A dead server that autopilot removed is marked as left, and stays listed for a day.
             let listed = members
                 .into_iter()
                 .filter(|member| member.status != MemberStatus::Left);
@@ -208,7 +209,7 @@ impl World {
         }
     }
 
-    /// Waits until all is well again; says what is not if that takes too long.
+    /// Waits for every family to recover, and fails with a diagnosis on timeout.
     pub fn settle(&mut self) {
         let families: Vec<char> = self.histories.keys().copied().collect();
         let until = self.now + CALM_MS;
@@ -230,12 +231,12 @@ impl World {
         }
     }
 
-    /// A family is one cluster, in fact and to the oracle, which looks now and then.
+    /// Whether a family is one cluster and the oracle's periodic check has seen that.
     fn is_well(&self, family: char) -> bool {
         self.is_settled(family) && self.oracle.clusters(family) == 1
     }
 
-    /// Fails, and tells how each computer of a family stands.
+    /// Fails the run and reports the state of each computer in a family.
     pub fn explain(&self, family: char, failure: &str) {
         for computer in self.computers.iter().filter(|c| c.role.family == family) {
             let own = computer.with(Node::own);
@@ -291,8 +292,8 @@ async fn last_word(node: &dyn Node, net: &Net, history: &History) -> Result<(), 
         flags: 0,
         cas: None,
     };
-    // A connection that broke in the weather may be found out only now; the write does no harm
-    // twice, and whoever waits for it sets the limit.
+    // A connection broken by an earlier fault may fail only now, so retry. The write is idempotent,
+    // and the caller enforces a deadline.
     while node.apply(command.clone()).await.is_err() {}
     for (key, acknowledged) in history.acknowledged() {
         let began = net.now();
@@ -315,7 +316,7 @@ async fn last_word(node: &dyn Node, net: &Net, history: &History) -> Result<(), 
 }
 
 impl World {
-    /// One of some numbers, by chance.
+    /// Picks a random element.
     pub fn choose<T: Copy>(&mut self, from: &[T]) -> Option<T> {
         if from.is_empty() {
             return None;

@@ -1,5 +1,5 @@
-//! Dials: the first segment is sent again until somebody listens or refuses, and makes a stream of two
-//! pipes.
+//! Connection setup: the SYN is retransmitted until it is accepted or refused. A stream consists of
+//! two pipes.
 
 use std::future::Future;
 use std::io;
@@ -20,7 +20,7 @@ pub(super) struct Dialling {
     waker: Option<Waker>,
 }
 
-/// A dial; dropped, it is given up.
+/// A connection attempt. Dropping it cancels the attempt.
 pub struct Dial {
     net: Net,
     number: u64,
@@ -79,7 +79,7 @@ impl Drop for Dial {
 }
 
 impl Inner {
-    /// A first segment arrives, or is sent again.
+    /// Delivers or retransmits a SYN.
     pub(super) fn syn(net: &Net, inner: &mut Self, number: u64) {
         let Some(dialling) = inner.dials.get(&number) else {
             return;

@@ -28,9 +28,9 @@ const SENDS_MAX: u32 = 12;
 pub(super) struct Pipe {
     from: SocketAddr,
     to: SocketAddr,
-    /// The life of the writer's and of the reader's computer in which it was made.
+    /// The power counters of the writer's and the reader's computer when the pipe was created.
     lives: (u64, u64),
-    /// What is on the wire, in order; an empty one is the end.
+    /// The segments in flight, in order. An empty segment ends the stream.
     wire: VecDeque<(u64, Vec<u8>)>,
     wire_bytes: usize,
     sends: u32,
@@ -109,8 +109,7 @@ impl Inner {
 
     /// The writer of a pipe learns that the other end is gone, and so does its reading half.
     fn reset(&mut self, number: u64) {
-        // A stream's two pipes have numbers that differ in the last place: the first is even or
-        // odd as it comes, its twin is the next.
+        // A stream's two pipes have consecutive numbers; the first may be even or odd.
         let twin = self.twin(number);
         for pipe in [Some(number), twin].into_iter().flatten() {
             if let Some(pipe) = self.pipes.get_mut(&pipe) {

@@ -1,4 +1,4 @@
-//! What happens, one thing at a time.
+//! Injects faults, one at a time.
 
 use rand::RngExt as _;
 
@@ -8,7 +8,8 @@ use crate::net::{TICK_MS, Weather, What};
 
 /// How long a power cut waits for a write that it can hit, at most, in milliseconds.
 const STRIKE_MS: u64 = 400;
-/// How long a `LongCut` lasts, in milliseconds: until who is across is found failed, and forgotten.
+/// How long a `LongCut` lasts, in milliseconds: long enough for each side to declare the other
+/// failed and forget it.
 const LONG_CUT_MS: u64 = 26_000;
 
 impl Season {
@@ -24,7 +25,7 @@ impl Season {
             .collect()
     }
 
-    /// Nothing that happened still goes on.
+    /// Whether no fault is active.
     fn is_quiet(&self) -> bool {
         self.later.iter().all(|(_, l)| matches!(l, Later::See(..)))
     }
@@ -34,7 +35,7 @@ impl Season {
         self.world.is_whole(self.world.computers[at].role.family)
     }
 
-    /// One thing happens.
+    /// Injects one random fault.
     pub(super) fn happen(&mut self) {
         let is_copy = |later: &Later| matches!(later, Later::End(_) | Later::Rest);
         if self.later.iter().any(|(_, later)| is_copy(later)) {
@@ -100,9 +101,9 @@ impl Season {
         }
     }
 
-    /// Whether a thing may happen to a computer now. Beside a copy nothing else goes wrong: that a copy
-    /// with a majority behind a cut passes for the member is known (decision 11). In a long cut nothing
-    /// happens that changes who is on which side, or that would mend it early.
+    /// Whether a fault may hit this computer now. A `Copy` is never combined with other faults,
+    /// because behind a partition a copy cannot be told from the original (ADR 11). During a
+    /// `LongCut`, no fault may change the sides or heal the partition early.
     fn is_possible(&self, kind: Kind, at: usize) -> bool {
         let is_cut = |(_, later): &(u64, Later)| matches!(later, Later::Reunite(_));
         if self.later.iter().any(is_cut) {
@@ -115,7 +116,7 @@ impl Season {
         }
     }
 
-    /// Lets time go on until more than half of some disks have something to lose, or for a while.
+    /// Runs until more than half of these disks have unsynced writes, or `STRIKE_MS` passes.
     fn await_writes(&mut self, at: &[usize]) {
         let until = self.world.now + STRIKE_MS;
         while self.world.now < until {
@@ -135,7 +136,7 @@ impl Season {
         }
     }
 
-    /// Cuts the world in two until each side has forgotten the other.
+    /// Partitions the network until each side has forgotten the other.
     fn long_cut(&mut self, at: usize) {
         let all = 0..self.world.computers.len();
         let mut side = vec![at];
@@ -217,7 +218,8 @@ impl Season {
         self.later.push((until, Later::Start(at)));
     }
 
-    /// Wipes one server of a cluster that is whole: more at once is a loss that nobody can mend.
+    /// Wipes one server of a complete cluster. Wiping several at once could lose data
+    /// irrecoverably.
     fn wipe(&mut self, at: usize) {
         let is_early = self.world.now < self.last_wipe + 5_000;
         if is_early || !self.is_quiet() || !self.is_whole(at) {
@@ -242,7 +244,7 @@ impl Season {
         let Some(other) = self.world.choose(&others) else {
             return;
         };
-        // Blank agents have nothing to tell them apart by; only clusters have ids.
+        // Agents of different families can be told apart only once they have cluster ids.
         let both = [family, self.world.computers[other].role.family];
         if !both.iter().all(|family| self.world.is_whole(*family)) {
             return;

@@ -1,6 +1,6 @@
-//! The kinds of weather.
+//! The kinds of fault.
 
-/// Things that happen; a season has some of them.
+/// All kinds of fault. Each season uses a subset.
 pub(super) const KINDS: [Kind; 17] = [
     Kind::Partition,
     Kind::LongCut,
@@ -21,18 +21,18 @@ pub(super) const KINDS: [Kind; 17] = [
     Kind::SlowDisks,
 ];
 
-/// One thing that happens.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// Two groups that do not hear each other.
     Partition,
     /// Two groups that do not hear each other for longer than a failed member is kept.
     LongCut,
-    /// One computer that is heard and does not hear, or the other way round.
+    /// One computer can send but not receive, or the reverse.
     OneWay,
     /// Gossip gets through and port 8300 does not.
     NoRpc,
-    /// Loss, doubles and long delays.
+    /// Packet loss, duplicates and long delays.
     Storm,
     /// SIGSTOP and SIGCONT.
     Pause,
