@@ -58,9 +58,8 @@ impl fmt::Display for QuorumBreaks {
         let needed = self.rest.len() / 2 + 1;
         write!(
             f,
-            ", of which {needed} must be alive; bring the missing back or take them out first, stop \
-             this server instead (it stays a voter), or leave all the same with `quorate leave \
-             -force`"
+            ", of which {needed} must be alive; restart or remove the missing voters first, stop \
+             this server instead (it stays a voter), or leave anyway with `quorate leave -force`"
         )
     }
 }

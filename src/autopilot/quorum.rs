@@ -90,8 +90,8 @@ impl fmt::Display for QuorumLost {
             let separator = if place == 0 { "" } else { ", " };
             let what = match absence {
                 Absence::Silent => "does not answer",
-                Absence::Deaf => "is there, and its server port does not answer",
-                Absence::OtherDisk => "is here with another disk",
+                Absence::Deaf => "is alive, but its server port does not answer",
+                Absence::OtherDisk => "is back with another disk",
             };
             write!(f, "{separator}{name} ({what})")?;
         }
@@ -100,11 +100,11 @@ impl fmt::Display for QuorumLost {
             write!(f, ", {more} more")?;
         }
         if self.has_deaf() {
-            f.write_str("; look whether those that are there hang, and open their server ports")?;
+            f.write_str("; check whether the live servers hang, and open their server ports")?;
         }
         f.write_str(
-            "; start those whose disks are whole, or, if they are lost for good, see `quorate \
-             operator raft recover --plan`",
+            "; start the servers whose data is intact, or, if they are lost for good, see \
+             `quorate operator raft recover --plan`",
         )
     }
 }

@@ -38,14 +38,14 @@ pub enum Shut {
     #[error("this server knows of cluster {0}, too")]
     Ambiguous(ClusterId),
     /// This server is bound to a proposal that the message is not part of.
-    #[error("this server is bound to the founding of {0}")]
+    #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// This member has refused the proposal (rule 9).
-    #[error("this server refused the founding of {0}")]
+    #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
     /// This server has not promised the proposal as a member, and it is not known to have
     /// committed.
-    #[error("this server is no member of the founding of {0}")]
+    #[error("this server is not a member of the proposed cluster {0}")]
     NotMember(ClusterId),
     /// This server has raft data, but no ledger that says which cluster it belongs to.
     #[error("this server has raft data but no record of its cluster")]

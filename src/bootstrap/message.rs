@@ -109,7 +109,7 @@ pub enum No {
     #[error("it refused the proposal, because the proposer was silent")]
     Refused,
     /// Bound to another proposal.
-    #[error("it is bound to the founding of {0}")]
+    #[error("it is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// In a cluster.
     #[error("it is in cluster {0}")]
@@ -121,7 +121,7 @@ pub enum No {
     #[error("it says {0}")]
     Expects(Expectation),
     /// The proposal pairs this server's node id with another raft id, or the reverse.
-    #[error("it is another disk than the proposal names")]
+    #[error("its raft id and node id do not match the proposal")]
     OtherDisk,
     /// It has raft data but no ledger.
     #[error("it has raft data but no record of its cluster")]

@@ -125,7 +125,7 @@ impl fmt::Display for Waiting {
             ),
             Self::Ambiguous { clusters } => {
                 let clusters = list(clusters);
-                write!(f, "more than one cluster is in sight: {clusters}")
+                write!(f, "more than one cluster was found: {clusters}")
             }
             Self::Mismatch { own, others } => {
                 let others: Vec<String> = others
@@ -143,18 +143,20 @@ impl fmt::Display for Waiting {
                 let (count, names) = (here.len(), list(here));
                 write!(f, "{count} of {expect} servers are here: {names}")
             }
-            Self::StandBy { proposer } => write!(f, "{proposer} is to propose the founding"),
+            Self::StandBy { proposer } => {
+                write!(f, "waiting for {proposer} to start the bootstrap")
+            }
             Self::InProgress { cluster, proposer } => match proposer {
-                Some(proposer) => write!(f, "{proposer} founds cluster {cluster}"),
-                None => write!(f, "cluster {cluster} is being founded"),
+                Some(proposer) => write!(f, "{proposer} is bootstrapping cluster {cluster}"),
+                None => write!(f, "cluster {cluster} is being bootstrapped"),
             },
             Self::Blocked { cluster, silent } => {
                 let silent = list(silent);
                 write!(
                     f,
-                    "the founding of {cluster} waits for servers that do not answer ({silent}); \
-                     bring them back, or, if they are lost for good, run `quorate operator \
-                     bootstrap abandon`"
+                    "the bootstrap of cluster {cluster} waits for servers that do not answer \
+                     ({silent}); bring them back, or, if they are lost for good, run `quorate \
+                     operator bootstrap abandon`"
                 )
             }
         }

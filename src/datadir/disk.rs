@@ -167,7 +167,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     if bytes.len() > BYTES_MAX {
         return Err(DataDirError::Damaged {
             path: path.to_owned(),
-            why: "it is larger than such a file ever is",
+            why: "it is larger than the limit for this file",
         });
     }
     Ok(Some(bytes))

@@ -22,7 +22,8 @@ pub(super) fn wrap<T: Serialize>(path: &Path, value: &T) -> Result<Vec<u8>, Data
         path: path.to_owned(),
         why,
     };
-    let value = postcard::to_stdvec(value).map_err(|_kind| unwritable("the value has no form"))?;
+    let value =
+        postcard::to_stdvec(value).map_err(|_kind| unwritable("the value cannot be serialized"))?;
     let mut bytes = Vec::with_capacity(1 + SHA256_OUTPUT_LEN + value.len());
     bytes.push(FORMAT);
     bytes.extend_from_slice(sum(FORMAT, &value).as_ref());
@@ -55,7 +56,7 @@ pub(super) fn unwrap<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T
     }
     match postcard::take_from_bytes(value) {
         Ok((value, [])) => Ok(value),
-        Ok(_) | Err(_) => Err(damaged("it holds something else")),
+        Ok(_) | Err(_) => Err(damaged("its content cannot be decoded")),
     }
 }
 

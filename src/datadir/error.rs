@@ -85,7 +85,7 @@ pub enum DataDirError {
     /// There is a raft log, but not the id that wrote it.
     #[error(
         "{} holds a raft log, but the raft-id file that belongs to it is gone; restore it from a \
-         backup of this very agent, or empty {}, after which this agent is a new one",
+         backup of this same agent, or empty {} to start as a new agent",
         log.display(),
         dir.display()
     )]
@@ -100,23 +100,26 @@ pub enum DataDirError {
 /// Advice for a damaged file. Some files are only caches or extra checks and can be removed.
 fn advice(path: &Path) -> &'static str {
     match path.file_name().and_then(|name| name.to_str()) {
-        Some("peers.record") => "remove it, and the agent finds the others by its sources alone",
-        Some("last-seen.record") => "remove it, and the agent writes it anew; nothing else is lost",
+        Some("peers.record") => {
+            "remove it, and the agent finds the others through its join addresses"
+        }
+        Some("last-seen.record") => "remove it, and the agent recreates it; nothing else is lost",
         Some("generation.record") => {
-            "see that the clock is right and remove it, and the agent begins it anew"
+            "check that the clock is right and remove it, and the agent recreates it"
         }
         Some("cluster.record") => {
-            "remove it if founding.record is beside it, by which a server writes it anew, or if this is \
-             a client, which takes the cluster that it finds; else empty the data directory"
+            "remove it if founding.record is beside it (a server recreates it from that file) or \
+             if this is a client (it joins the cluster that it finds); otherwise empty the data \
+             directory"
         }
         Some("recovery.record") => {
-            "a recovery was begun and it is not known how far it came: put back what the newest \
-             recovery-backup folder beside it holds, if there is one, and remove it; then recover \
-             again"
+            "a recovery was interrupted at an unknown step: restore the contents of the newest \
+             recovery-backup folder beside it, if there is one, and remove the damaged file; then \
+             recover again"
         }
         _ => {
-            "restore it from a backup of this very agent, or empty the data directory, after which \
-             this agent is a new one (do not copy it from another agent)"
+            "restore it from a backup of this same agent, or empty the data directory to start as \
+             a new agent (do not copy it from another agent)"
         }
     }
 }

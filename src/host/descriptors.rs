@@ -23,7 +23,7 @@ pub fn raise_descriptor_limit() {
         ..limit
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        debug!(%error, "limit of file descriptors not raised");
+        debug!(%error, "failed to raise the limit of open files");
     }
 }
 

@@ -17,9 +17,7 @@ pub fn open_regular(path: &Path) -> io::Result<File> {
     if file.metadata()?.is_file() {
         return Ok(file);
     }
-    Err(io::Error::other(
-        "it is no regular file, and no other is read",
-    ))
+    Err(io::Error::other("it is not a regular file"))
 }
 
 #[cfg(test)]
@@ -43,7 +41,7 @@ mod tests {
         assert!(open_regular(&file).is_ok());
         for other in [fifo.as_path(), dir.path(), Path::new("/dev/null")] {
             let error = open_regular(other).unwrap_err();
-            assert!(error.to_string().contains("no regular file"), "{error}");
+            assert!(error.to_string().contains("not a regular file"), "{error}");
         }
     }
 }

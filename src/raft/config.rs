@@ -100,7 +100,7 @@ pub enum ConfigError {
     #[error("raft_snapshot_threshold must be above 0")]
     Threshold,
     /// openraft rejected the configuration derived from the settings.
-    #[error("raft settings are refused: {reason}")]
+    #[error("invalid raft settings: {reason}")]
     Refused {
         /// In openraft's words.
         reason: String,

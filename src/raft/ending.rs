@@ -88,8 +88,8 @@ impl Raft {
         let raft = self.inner.raft.clone();
         match tokio::spawn(async move { raft.shutdown().await }).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "raft core did not end well"),
-            Err(error) => tracing::error!(%error, "raft core did not end well"),
+            Ok(Err(error)) => tracing::error!(%error, "raft did not shut down cleanly"),
+            Err(error) => tracing::error!(%error, "raft did not shut down cleanly"),
         }
         let mut closed = self.inner.closed.lock().await;
         if tokio::time::timeout(CLOSE_DEADLINE, closed.wait())

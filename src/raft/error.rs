@@ -32,7 +32,7 @@ pub enum RaftError {
         reason: String,
     },
     /// `initialize` was called on a node that has a log, has voted, or is not among the voters.
-    #[error("found a cluster: {reason}")]
+    #[error("bootstrap a cluster: {reason}")]
     Initialize {
         /// In openraft's words.
         reason: String,
@@ -141,7 +141,7 @@ pub enum MembershipError {
         id: RaftId,
     },
     /// The learner lags too far or does not answer. As a voter it could stall the quorum.
-    #[error("raft node {id} is not caught up: it has index {matched:?} of {last}")]
+    #[error("raft node {id} is not caught up: it has index {} of {last}", matched.unwrap_or(0))]
     Behind {
         /// The raft node.
         id: RaftId,
@@ -151,7 +151,7 @@ pub enum MembershipError {
         last: u64,
     },
     /// The change would leave no voter, or openraft rejects it.
-    #[error("the raft configuration cannot be changed so: {reason}")]
+    #[error("invalid change of the raft configuration: {reason}")]
     Refused {
         /// In openraft's words.
         reason: String,

@@ -48,7 +48,7 @@ pub enum RpcError {
         source: Arc<io::Error>,
     },
     /// The handshake failed: the other end is not a compatible agent.
-    #[error("greet the agent at {addr}")]
+    #[error("handshake with the agent at {addr}")]
     Hello {
         /// The address dialled.
         addr: SocketAddr,
@@ -84,7 +84,7 @@ pub enum RpcError {
         outcome: Outcome,
     },
     /// The other agent has reached its limit of concurrent requests.
-    #[error("the agent at {addr} runs as many requests as it takes")]
+    #[error("the agent at {addr} has reached its limit of concurrent requests")]
     Busy {
         /// The other agent.
         addr: SocketAddr,

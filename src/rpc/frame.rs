@@ -70,7 +70,7 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
     /// The claimed length is out of bounds.
-    #[error("a frame claims {claimed} bytes, between {least} and {most} are taken")]
+    #[error("a frame claims {claimed} bytes, but must have between {least} and {most}")]
     Length {
         /// As claimed.
         claimed: usize,

@@ -30,7 +30,7 @@ const BODY_BYTES_MAX: u16 = 1_024;
 #[non_exhaustive]
 pub enum HelloError {
     /// The first bytes are not ours: another program listens or calls.
-    #[error("what answers there is not a quorate agent's server port")]
+    #[error("the other end is not a quorate agent's server port")]
     Stranger,
     /// The other agent speaks another version of the protocol.
     #[error("it speaks version {theirs} of the protocol, this agent version {VERSION}")]
@@ -39,16 +39,16 @@ pub enum HelloError {
         theirs: u16,
     },
     /// The hello is invalid.
-    #[error("its hello is malformed: {why}")]
+    #[error("malformed handshake message: {why}")]
     Malformed {
         /// What is wrong with it.
         why: &'static str,
     },
     /// The connection ended or broke within the hello.
-    #[error("the connection ended during the hello: {0}")]
+    #[error("the connection ended during the handshake: {0}")]
     Ended(io::ErrorKind),
     /// The hello did not arrive in time.
-    #[error("it sent no hello in time")]
+    #[error("the handshake timed out")]
     Slow,
     /// The two do not agree about TLS.
     #[error("{0}")]

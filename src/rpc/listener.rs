@@ -109,7 +109,7 @@ impl Listener {
                     if serving.len() < limits.connections {
                         serving.spawn(Arc::clone(&door).serve(stream, from));
                     } else {
-                        tracing::debug!(addr = %from, "closed a connection above the limit");
+                        tracing::debug!(addr = %from, "connection refused: limit reached");
                     }
                 }
             }
@@ -138,7 +138,7 @@ async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, 
             Ok(accepted) => return accepted,
             Err(error) => {
                 if let Some(count) = refused.tell() {
-                    tracing::warn!(%error, count, "accept a connection from another agent");
+                    tracing::warn!(%error, count, "failed to accept an agent's connection");
                 }
                 tokio::time::sleep(ACCEPT_REST).await;
             }
@@ -175,8 +175,8 @@ impl<S: Service> Door<S> {
                     may_be_server,
                 } = accepted;
                 let inbound = Inbound::new(self, remote, may_be_server);
-                let ended = inbound.run(stream).await;
-                tracing::debug!(addr = %from, ?ended, "connection ended");
+                let error = inbound.run(stream).await.err().map(tracing::field::display);
+                tracing::debug!(addr = %from, error, "connection ended");
             }
             // The conflict is counted and reported by the identity.
             Ok(None) => {}
@@ -184,7 +184,7 @@ impl<S: Service> Door<S> {
                 if let HelloError::Tls(fault) = &error {
                     self.identity.tls().note(from, true, fault);
                 }
-                tracing::debug!(addr = %from, %error, "closed a connection at its hello");
+                tracing::debug!(addr = %from, %error, "incoming handshake failed");
             }
         }
     }

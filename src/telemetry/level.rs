@@ -23,7 +23,7 @@ pub enum Level {
 
 /// A word that names no level.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a log level; take trace, debug, info, warn or error")]
+#[error("`{text}` is not a log level; use trace, debug, info, warn or error")]
 pub struct LevelError {
     /// The word as given.
     pub text: String,

@@ -39,7 +39,7 @@ impl Caller {
         let ring = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))
             .with_safe_default_protocol_versions()
-            .map_err(|_none| TlsError::Missing("this build speaks no version of TLS"))?;
+            .map_err(|_none| TlsError::Missing("this build supports no TLS version"))?;
         let builder = if self.skips_verify || self.ca.is_some() || self.server_name.is_some() {
             let verifier = self.verifier(ring)?;
             builder
@@ -57,7 +57,7 @@ impl Caller {
             }
             (None, None) => Ok(builder.with_no_client_auth()),
             _one_of_two => Err(TlsError::Missing(
-                "a certificate and its key are given together, or neither",
+                "a certificate and its key must be given together",
             )),
         }
     }
@@ -76,7 +76,7 @@ impl Caller {
         };
         let chain = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), ring).build();
         let chain = chain.map_err(|_no_roots| {
-            TlsError::Missing("this machine trusts no CA; name the file of one")
+            TlsError::Missing("this machine has no trusted CA certificates; specify a CA file")
         })?;
         Ok(Arc::new(Trust {
             chain,

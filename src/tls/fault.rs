@@ -16,38 +16,38 @@ const CODE: &str = "tls-mismatch";
 pub enum Fault {
     /// We connected in plaintext, but the other agent requires TLS.
     #[error(
-        "it takes TLS only, and this agent dials in plain; set ca_file, cert_file, key_file and \
-         verify_outgoing in the block tls here"
+        "it requires TLS, but this agent connects in plaintext; set ca_file, cert_file, key_file \
+         and verify_outgoing in this agent's tls block"
     )]
     WantsTls,
     /// We connected with TLS, but the other agent supports only plaintext.
     #[error(
-        "it speaks plain, and this agent dials with TLS; set ca_file, cert_file and key_file in the \
-         block tls there"
+        "it accepts only plaintext, but this agent connects with TLS; set ca_file, cert_file and \
+         key_file in the other agent's tls block"
     )]
     SpeaksPlain,
     /// The other agent connected in plaintext, but we require TLS.
     #[error(
-        "it calls in plain, and verify_incoming takes TLS only here; set ca_file, cert_file, key_file \
-         and verify_outgoing in the block tls there"
+        "it connects in plaintext, but this agent's verify_incoming requires TLS; set ca_file, \
+         cert_file, key_file and verify_outgoing in the other agent's tls block"
     )]
     CallsInPlain,
     /// The other agent connected with TLS, but we have no certificate.
     #[error(
-        "it calls with TLS, and this agent has no certificate to answer with; set cert_file and \
-         key_file in the block tls here"
+        "it connects with TLS, but this agent has no certificate; set cert_file and key_file in \
+         this agent's tls block"
     )]
     CallsWithTls,
     /// We rejected its certificate.
-    #[error("its certificate is not taken: {0}")]
+    #[error("its certificate was rejected: {0}")]
     Theirs(String),
     /// It rejected our certificate.
-    #[error("it does not take this agent's certificate: {0}")]
+    #[error("it rejected this agent's certificate: {0}")]
     Ours(String),
     /// It called as a server, with a certificate that is not a server's.
     #[error(
-        "who speaks as a server shows a certificate for {0}, and this one is for another name; make it \
-         with `quorate tls cert create -server`"
+        "a server must present a certificate for {0}, but this certificate is for another name; \
+         create one with `quorate tls cert create -server`"
     )]
     NotServer(String),
     /// Anything else.
@@ -77,7 +77,7 @@ impl Fault {
     pub(super) fn of_handshake(error: &io::Error) -> Self {
         Self::of_io(error).unwrap_or_else(|| match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-                Self::Handshake("it closed the connection within the handshake".to_owned())
+                Self::Handshake("it closed the connection during the handshake".to_owned())
             }
             kind => Self::Handshake(kind.to_string()),
         })
@@ -87,7 +87,8 @@ impl Fault {
         match error {
             Error::InvalidCertificate(why) => Self::Theirs(certificate(why)),
             Error::NoCertificatesPresented => Self::Theirs(
-                "it shows none; set cert_file and key_file in the block tls there".to_owned(),
+                "none was presented; set cert_file and key_file in the other agent's tls block"
+                    .to_owned(),
             ),
             Error::AlertReceived(alert) => of_alert(*alert),
             Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => Self::SpeaksPlain,
@@ -101,22 +102,23 @@ impl Fault {
 fn of_alert(alert: AlertDescription) -> Fault {
     let told = match alert {
         AlertDescription::CertificateRequired => {
-            "it wants one; set cert_file and key_file in the block tls here"
+            "a certificate is required; set cert_file and key_file in this agent's tls block"
         }
         // `DecryptError` means a CA with the same name but another key.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            "another CA signed it than the one it trusts"
+            "it is signed by a CA that the other agent does not trust"
         }
         AlertDescription::CertificateExpired => {
-            "it is out of date there; renew it, or set the clock"
+            "it is expired or not yet valid by the other agent's clock; renew it, or set the \
+             clock"
         }
         AlertDescription::BadCertificate => {
-            "it is not for the name that it asks for, or is damaged; a server's is for \
+            "it has the wrong name or is damaged; a server's certificate must be for \
              server.<datacenter>.consul"
         }
         AlertDescription::UnsupportedCertificate => "it was made for another use",
         AlertDescription::CertificateUnknown | AlertDescription::CertificateRevoked => {
-            "it says no more"
+            "no reason was given"
         }
         other => return Fault::Handshake(format!("it sent the alert {other:?}")),
     };
@@ -126,7 +128,8 @@ fn of_alert(alert: AlertDescription) -> Fault {
 fn certificate(why: &CertificateError) -> String {
     match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "another CA signed it than the one in ca_file; make both agents' certificates with one CA"
+            "it is not signed by the CA in ca_file; create both agents' certificates with the \
+             same CA"
                 .to_owned()
         }
         CertificateError::NotValidForName => "it is for another name".to_owned(),
@@ -145,7 +148,8 @@ fn certificate(why: &CertificateError) -> String {
             "it is not valid yet; set the clock".to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "it was made for another use: a client's does not serve for a server".to_owned()
+            "it was made for another use: a client certificate cannot be used by a server"
+                .to_owned()
         }
         other => other.to_string(),
     }

@@ -61,7 +61,7 @@ pub(super) fn certificates(
             "has no certificate in PEM form (-----BEGIN CERTIFICATE-----); see whether it is the \
              right file",
         )),
-        Err(_damaged) => Err(content(what, path, "is damaged PEM; make it anew")),
+        Err(_damaged) => Err(content(what, path, "is damaged PEM; create it again")),
     }
 }
 
@@ -105,7 +105,7 @@ pub(super) fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
             content(
                 CA,
                 path,
-                "has a certificate that cannot be read; make it anew",
+                "has a certificate that cannot be read; create it again",
             )
         })?;
     }

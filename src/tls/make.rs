@@ -104,8 +104,8 @@ impl Wish {
             files::content(
                 "CA key",
                 ca_key_file,
-                "has no key in PKCS 8 form (-----BEGIN PRIVATE KEY-----); one of Consul becomes it \
-                 by `openssl pkcs8 -topk8 -nocrypt`",
+                "has no key in PKCS 8 form (-----BEGIN PRIVATE KEY-----); convert a key made by \
+                 Consul with `openssl pkcs8 -topk8 -nocrypt`",
             )
         })?;
         let issuer = Issuer::from_ca_cert_pem(&ca, ca_key)
@@ -128,8 +128,8 @@ impl Wish {
                 "CA key",
                 ca_key_file,
                 format!(
-                    "does not sign for {} what agents would take ({error}); give the two that were \
-                     made together, and names that the CA allows",
+                    "does not produce a certificate that verifies against {} ({error}); use a \
+                     matching CA certificate and key, and names that the CA allows",
                     ca_file.display()
                 ),
             )
@@ -170,7 +170,7 @@ impl Wish {
 fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
     if days == 0 || days > DAYS_MAX {
         return Err(TlsError::Make(format!(
-            "{days} days is out of range; take 1 to {DAYS_MAX}"
+            "{days} days is out of range; use 1 to {DAYS_MAX}"
         )));
     }
     let mut params = CertificateParams::default();

@@ -162,14 +162,14 @@ pub(super) fn unfit(error: &Error, cert: &Option<PathBuf>, key: &Option<PathBuf>
             "key_file",
             &key,
             format!(
-                "is not the key of the certificate in {}; give the two that were made together",
+                "is not the key of the certificate in {}; use a matching certificate and key",
                 cert.display()
             ),
         ),
         Error::InvalidCertificate(_) => content(
             "cert_file",
             &cert,
-            "has a certificate that cannot be read; make it anew",
+            "has a certificate that cannot be read; create it again",
         ),
         _no_word_of_the_key => content(
             "key_file",

@@ -55,9 +55,9 @@ impl Troubles {
         if self.may_tell(addr.ip(), is_caller, fault, now) {
             let reason = "tls-mismatch";
             if is_caller {
-                tracing::warn!(target: "agent.tls", reason, %addr, error = %fault, "refused a caller");
+                tracing::warn!(target: "agent.tls", reason, %addr, error = %fault, "incoming TLS failed");
             } else {
-                tracing::warn!(target: "agent.tls", reason, %addr, error = %fault, "no connection to a listener");
+                tracing::warn!(target: "agent.tls", reason, %addr, error = %fault, "outgoing TLS failed");
             }
         }
     }

@@ -87,9 +87,7 @@ impl FromStr for Address {
         let place = match text.split_once('/') {
             Some(("", _)) => return Err(fail("empty node name before the slash")),
             Some((network, bits)) if is_range(network, bits) => {
-                return Err(fail(
-                    "is a range, which has no agent; write one address per entry",
-                ));
+                return Err(fail("is a range of addresses; write one address per entry"));
             }
             Some((_node, place)) => place,
             None => text,
@@ -114,7 +112,7 @@ const SLIPS: [(char, &str); 4] = [
         '=',
         "is part of a `provider=...` string; write the whole string as one entry, in quotes",
     ),
-    ('"', "has a quote in it; write it without"),
+    ('"', "has a quote in it; remove the quote"),
 ];
 
 fn is_range(network: &str, bits: &str) -> bool {

@@ -83,7 +83,7 @@ impl FromStr for NodeName {
 
     fn from_str(text: &str) -> Result<Self, NameError> {
         let is_good = |c: char| !c.is_control() && !c.is_whitespace() && c != '/';
-        check(text, is_good, "take letters, digits and any of - _ .")?;
+        check(text, is_good, "use letters, digits and any of - _ .")?;
         Ok(Self(text.to_owned()))
     }
 }
@@ -94,7 +94,7 @@ impl FromStr for Datacenter {
     fn from_str(text: &str) -> Result<Self, NameError> {
         let lower = text.to_lowercase();
         let is_good = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        check(&lower, is_good, "take letters, digits, - and _")?;
+        check(&lower, is_good, "use letters, digits, - and _")?;
         Ok(Self(lower))
     }
 }

@@ -37,7 +37,7 @@ impl Stage {
 
 /// A string that is not a reason code in this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is no reason code of this version")]
+#[error("`{text}` is not a reason code in this version")]
 pub struct ReasonError {
     /// The text.
     pub text: String,
@@ -83,37 +83,38 @@ reasons! {
         "the agent serves requests",
         "Nothing.";
     Starting, Well, "starting",
-        "the agent has just been started and has not looked around yet",
+        "the agent has just started and has not looked for others yet",
         "Nothing; it passes within a second.";
     Looking, Well, "looking",
         "the sources of join addresses are being asked",
-        "Nothing for seconds; if a source is named that gives no answer, see whether this machine \
-         reaches it. It gets a code of its own after its deadline, 30 s.";
+        "Wait a few seconds. If the message names a source that gives no answer, check that this \
+         machine can reach it. After 30 s the lookup times out and the code changes.";
     WaitingForProposer, Well, "waiting-for-proposer",
-        "enough servers are here, and another one is about to propose the founding",
+        "enough servers are here, and another server is about to start the bootstrap",
         "Nothing; if it stays, look at the named server's own reason.";
     FoundingInProgress, Well, "founding-in-progress",
-        "servers are founding a cluster at this moment",
-        "Nothing; if the proposer is lost, the others give its founding up by themselves.";
+        "servers are bootstrapping a cluster right now",
+        "Nothing; if the proposing server is lost, the others abandon its proposal by themselves.";
     Joining, Well, "joining",
-        "a cluster exists, and this agent waits to be taken in",
-        "Nothing while the cluster has a leader; else bring its servers back. If it is gone for \
-         good, empty this agent's data directory, which holds nothing yet but the memory of it, and \
-         start it again.";
+        "a cluster exists, and this agent waits to be added to it",
+        "Nothing while the cluster has a leader; otherwise bring its servers back. If it is gone \
+         for good, empty this agent's data directory, which holds no cluster data yet, and \
+         restart the agent.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and catches up with it",
         "Nothing; it is ready once it has applied what was committed and its node is in the \
          catalogue.";
     Leaving, Well, "leaving",
-        "the agent is on its way out",
-        "Nothing; start it again if that was not meant.";
+        "the agent is leaving",
+        "Nothing; start it again if that was not intended.";
     NoSources, Finding, "no-sources",
         "no join addresses are configured; waiting for others to join",
-        "Set `retry_join`, or run `quorate join` on this agent or towards it.";
+        "Set `retry_join`, or run `quorate join` on this agent, or on another agent with this \
+         agent's address.";
     DiscoveryEmpty, Finding, "discovery-empty",
         "the source answered, but listed no address",
-        "See the error of the source: it says where was searched, and why nobody there counts. See whether \
-         the others run and carry the tag or name that it asks for.";
+        "See the error of the source: it says what was searched and why nothing matched. Check \
+         that the other agents are running and have the tag or name in the query.";
     DiscoveryGaps, Finding, "discovery-gaps",
         "the source was read in part, and that part listed no address",
         "See the error of the source for the part that could not be read.";
@@ -125,8 +126,8 @@ reasons! {
         "Correct the entry of `retry_join` that is named and start the agent again.";
     Credentials, Finding, "credentials",
         "the source refuses the credentials, or there are none",
-        "Give the agent credentials that may list, or correct them; a clock that is wrong by \
-         minutes also makes a cloud refuse them.";
+        "Give the agent valid credentials with permission to list instances. A cloud also refuses \
+         credentials if the clock is wrong by minutes.";
     Throttled, Finding, "throttled",
         "the source asks to be called less often",
         "Nothing at once: the next attempt waits as long as the source asks.";
@@ -134,7 +135,7 @@ reasons! {
         "the source did not answer in time",
         "See whether this machine reaches the source: routes, proxy, firewall.";
     DiscoveryFailed, Finding, "discovery-failed",
-        "the source could not be asked, or its answer not be read",
+        "the source could not be queried, or its answer could not be read",
         "See the error of the source; for a DNS name, whether it resolves on this machine.";
     PeersUnreachable, Finding, "peers-unreachable",
         "no agent answered at any of the addresses",
@@ -142,21 +143,21 @@ reasons! {
          join at, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
-        "Set the same `encrypt` on every agent, which a reload takes; the fingerprint names the key of \
-         this one.";
+        "Set the same `encrypt` on every agent and reload; the fingerprint identifies this \
+         agent's key.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
-        "Give every agent a certificate of the same CA, the servers one for \
-         `server.<datacenter>.consul`, and the same switches in the block `tls`; `quorate tls` makes \
-         the files, and a reload takes them.";
+        "Give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
+         servers) and the same settings in the `tls` block. `quorate tls` creates the files, and \
+         a reload applies them.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "Correct the addresses; or, if this agent shall go over to their cluster, start it with \
-         an empty data directory.";
+        "Correct the addresses; or, to move this agent to their cluster, start it with an empty \
+         data directory.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
-        "Let the sources lead to one cluster only, empty this agent's data directory, which holds \
-         nothing yet but the memory of both, and start it again.";
+        "Make the sources list one cluster only, empty this agent's data directory, which holds \
+         no cluster data yet, and restart the agent.";
     NodeIdConflict, Refused, "node-id-conflict",
         "two agents that are alive use one node id, and the one that came later is refused",
         "Stop the agent that came later, or give it another node id; if its data directory is a \
@@ -165,51 +166,53 @@ reasons! {
         "two agents that are alive use one name, and the one that came later is refused",
         "Give the agent that came later another `node_name`, or stop one of the two.";
     WrongDatacenter, Refused, "wrong-datacenter",
-        "an agent is in another datacenter than those that it calls, and they refuse it",
+        "an agent tries to join agents of another datacenter, and they refuse it",
         "Set the same `datacenter` on it, or correct its addresses.";
     WaitingForServers, Founding, "waiting-for-servers",
         "fewer servers are here than `bootstrap_expect` asks for",
         "Start the servers that are missing, and let each find one of these.";
     WaitingUnknownPeers, Founding, "waiting-unknown-peers",
-        "servers are or may be there that do not answer, and could be in a cluster",
+        "some known or listed servers do not answer, and could already be in a cluster",
         "Start them, open their port 8300, or take addresses that are gone for good off the list.";
     PortUnreached, Founding, "server-port-unreached",
-        "servers are heard, and a server port is not reached: this one's by the others, or the \
-         leader's by this one",
-        "Open port 8300 of the server whose port the line names for the others, in every firewall on \
-         the way, or correct its `advertise_addr`. Before a founding the others wait for this server; in \
-         a cluster only this one does not serve. A leader to whom nobody gets through hands \
-         leadership on after ten seconds.";
+        "gossip works, but the others cannot reach this server's port, or this server cannot \
+         reach the leader's",
+        "Open port 8300 of the named server in every firewall on the way, or correct its \
+         `advertise_addr`. Before the bootstrap the others wait for this server; in a cluster \
+         only this server is affected. A leader that no server can reach transfers leadership \
+         after ten seconds.";
     ExpectMismatch, Founding, "expect-mismatch",
         "servers disagree about `bootstrap_expect`",
-        "Set the same number on every server and start those again that had another.";
+        "Set the same number on every server and restart the servers that you changed.";
     FoundNotAsked, Founding, "found-not-asked",
-        "this server was given no `bootstrap_expect` and waits for a cluster to take it in",
+        "this server was given no `bootstrap_expect` and waits for a cluster to add it",
         "Start the cluster's servers, or set `bootstrap_expect` on every server of a new one.";
     FoundingBlocked, Founding, "founding-blocked",
-        "a founding can neither go on nor be given up, because members of it do not answer",
+        "a bootstrap can be neither completed nor abandoned, because some of its servers do not \
+         answer",
         "Bring them back; if they are lost for good, run `quorate operator bootstrap abandon`.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
-        "Restore the directory whole, or start with an empty one.";
+        "Restore the complete directory, or start with an empty one.";
     QuorumLost, Serving, "quorum-lost",
         "too many voters are missing for a leader",
-        "Start those whose disks are whole, and see whether those that are there hang or have their \
-         port 8300 shut; if disks are lost for good, see `quorate operator raft recover --plan`.";
+        "Start the servers whose data is intact, and check whether running servers hang or have \
+         port 8300 blocked; if disks are lost for good, see `quorate operator raft recover \
+         --plan`.";
     NoLeader, Serving, "no-leader",
         "in a cluster, but no leader is known",
-        "Nothing for the seconds of an election; else see whether the servers reach each other's \
+        "Wait a few seconds for an election; then check that the servers can reach each other's \
          port 8300.";
     NoServers, Serving, "no-servers",
         "this client knows no server that is alive",
-        "Start a server, or let the sources lead to one.";
+        "Start a server, or make the sources list one.";
     ServersSilent, Serving, "servers-silent",
-        "servers are heard by gossip, and none answers this client on its server port",
+        "servers are alive in gossip, but none answers this client on its server port",
         "Open the servers' port 8300 for this client.";
     Removed, Serving, "removed",
         "this server was taken out of its cluster",
-        "If it shall come back, start it with an empty data directory. It stops by itself, and does \
-         not start with the old one.";
+        "To bring it back, start it with an empty data directory. It stops by itself, and does \
+         not start with the old directory.";
 }
 
 impl fmt::Display for Reason {

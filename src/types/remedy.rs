@@ -11,20 +11,21 @@ const TOO_MANY_OPEN: [&str; 2] = ["(os error 23)", "(os error 24)"];
 pub fn remedy(refusal: &io::Error) -> &'static str {
     let told = refusal.to_string();
     if TOO_MANY_OPEN.iter().any(|end| told.contains(end)) {
-        return "see who holds connections to this agent, raise its limit of open files \
-                (systemd: LimitNOFILE) and start it again";
+        return "check which clients hold connections to this agent, raise its limit of open files \
+         (systemd: LimitNOFILE) and start it again";
     }
     match refusal.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
-            "make room for it and start the agent again"
+            "free disk space and start the agent again"
         }
         ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied => {
             "let this user write there and start the agent again"
         }
         ErrorKind::NotFound | ErrorKind::NotADirectory => {
-            "see who removed it; what is there now decides how the agent starts again"
+            "find out what removed it, and check the data directory before starting the agent \
+             again"
         }
-        _ => "see the system's log about the disk, and start the agent again when it is sound",
+        _ => "check the system log for disk errors, and start the agent again once they are fixed",
     }
 }
 
@@ -40,6 +41,6 @@ mod tests {
             assert!(remedy(&error).contains("LimitNOFILE"), "{error}");
         }
         let full = io::Error::from_raw_os_error(28);
-        assert!(remedy(&full).starts_with("make room"), "{full}");
+        assert!(remedy(&full).starts_with("free disk space"), "{full}");
     }
 }

@@ -208,7 +208,8 @@ fn turned_away(facts: &Facts) -> Option<Said> {
     }
     if facts.is_alone && facts.is_called_with_another_key {
         return Some(Said {
-            line: "agents with another gossip key, or with none, call this one".to_owned(),
+            line: "agents with another gossip key, or with none, are contacting this agent"
+                .to_owned(),
             ..Said::plain(Reason::KeyMismatch)
         });
     }

@@ -124,7 +124,7 @@ pub(super) fn port_unreached(not_calling: &[String]) -> Said {
     Said {
         reason: Reason::PortUnreached,
         line: format!(
-            "these servers are heard, and none of them gets through to this one's server port: {}",
+            "these servers are alive in gossip, but none of them can reach this server's port: {}",
             list(not_calling)
         ),
         missing: not_calling.to_vec(),

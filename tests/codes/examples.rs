@@ -10,7 +10,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::Starting,
-        "starting: the agent has just been started and has not looked around yet",
+        "starting: the agent has just started and has not looked for others yet",
     ),
     (
         Reason::Looking,
@@ -18,11 +18,11 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::WaitingForProposer,
-        "waiting-for-proposer: n3 is to propose the founding",
+        "waiting-for-proposer: waiting for n3 to start the bootstrap",
     ),
     (
         Reason::FoundingInProgress,
-        "founding-in-progress: n3 founds cluster e555aa69-ef85-4265-9712-09b0745acd03",
+        "founding-in-progress: n3 is bootstrapping cluster e555aa69-ef85-4265-9712-09b0745acd03",
     ),
     (
         Reason::Joining,
@@ -32,7 +32,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
         Reason::Formed,
         "formed: in cluster e555aa69-ef85-4265-9712-09b0745acd03, catching up with its leader",
     ),
-    (Reason::Leaving, "leaving: the agent is on its way out"),
+    (Reason::Leaving, "leaving: the agent is leaving"),
     (
         Reason::NoSources,
         "no-sources: no join addresses are configured; waiting for others to join",
@@ -67,7 +67,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::DiscoveryFailed,
-        "discovery-failed: the source could not be asked, or its answer not be read: no-such-host.invalid",
+        "discovery-failed: the source could not be queried, or its answer could not be read: no-such-host.invalid",
     ),
     (
         Reason::PeersUnreachable,
@@ -79,7 +79,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::TlsMismatch,
-        "tls-mismatch: n1 (127.104.0.1:8300): its certificate is not taken: another CA signed it than the one in ca_file; make both agents' certificates with one CA",
+        "tls-mismatch: n1 (127.104.0.1:8300): its certificate was rejected: it is not signed by the CA in ca_file; create both agents' certificates with the same CA",
     ),
     (
         Reason::ClusterConflict,
@@ -123,7 +123,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::FoundingBlocked,
-        "founding-blocked: the founding of 7a487860-9ff5-4255-8b01-e753deb76ef5 waits for servers that do not answer (n8, n9); bring them back, or, if they are lost for good, run `quorate operator bootstrap abandon`",
+        "founding-blocked: the bootstrap of cluster 7a487860-9ff5-4255-8b01-e753deb76ef5 waits for servers that do not answer (n8, n9); bring them back, or, if they are lost for good, run `quorate operator bootstrap abandon`",
     ),
     (
         Reason::LedgerLost,
@@ -131,7 +131,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::QuorumLost,
-        "quorum-lost: 2 of 3 voters are missing: n1 (does not answer), n2 (does not answer); start those whose disks are whole, or, if they are lost for good, see `quorate operator raft recover --plan`",
+        "quorum-lost: 2 of 3 voters are missing: n1 (does not answer), n2 (does not answer); start the servers whose data is intact, or, if they are lost for good, see `quorate operator raft recover --plan`",
     ),
     (
         Reason::NoLeader,

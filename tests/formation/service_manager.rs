@@ -220,7 +220,7 @@ async fn a_file_that_became_a_fifo_is_refused_by_a_reload_and_signals_are_heard(
     assert!(made.success());
     server.signal("HUP").await;
     let line = server.logged("settings not reloaded").await;
-    assert!(line.contains("no regular file"), "{line}");
+    assert!(line.contains("not a regular file"), "{line}");
     server.signal("TERM").await;
     assert_eq!(server.ended().await, Some(1));
 }

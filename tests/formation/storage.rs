@@ -319,7 +319,7 @@ async fn a_data_directory_removed_under_a_running_server_ends_it_before_it_ackno
     assert_eq!(server.ended().await, Some(1));
     let line = server.logged("agent failed").await;
     assert!(
-        line.contains("was removed under the running server"),
+        line.contains("was removed while the server was running"),
         "{line}"
     );
 }

@@ -16,12 +16,12 @@ fn a_lost_quorum_is_told_with_names_and_with_a_way_out() {
     assert_eq!(lost(&view, &[2]), None);
     let told = lost(&view, &[2, 3]).unwrap().to_string();
     let wanted = "2 of 3 voters are missing: s2 (does not answer), \
-                  s3 (is there, and its server port does not answer); look whether";
+                  s3 (is alive, but its server port does not answer); check whether";
     assert!(told.starts_with(wanted), "{told}");
     view.servers[2].raft_id = RaftId::new(9);
     let told = lost(&view, &[]).unwrap().to_string();
-    let wanted = "2 of 3 voters are missing: s2 (does not answer), s3 (is here with another disk); \
-                  start those";
+    let wanted = "2 of 3 voters are missing: s2 (does not answer), s3 (is back with another disk); \
+                  start the servers";
     assert!(told.starts_with(wanted), "{told}");
     assert!(
         told.contains("`quorate operator raft recover --plan`"),

@@ -120,7 +120,7 @@ impl Decode for StoredPayload {
         let inverted = u32::from_be_bytes(read_array(&mut r)?);
         if len != !inverted || len > PAYLOAD_BYTES_MAX {
             return Err(damaged(format!(
-                "{len:#x}, {inverted:#x} is no length of an entry"
+                "invalid entry length {len:#x} with complement {inverted:#x}"
             )));
         }
         // Grow the buffer as bytes are read, so that a bad length cannot cause a large allocation.

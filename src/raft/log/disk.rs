@@ -275,7 +275,9 @@ fn check_holes(dir: &Path, log: &RaftLog<LogTypes>) -> Result<(), LogError> {
     let hole = if first < end && !is_there(first, first.saturating_add(1)) {
         format!("entry {first} is not there")
     } else if is_there(end, u64::MAX) {
-        format!("its files are not in order: it ends with entry {end} and has one behind it")
+        format!(
+            "its files are not in order: it should end before entry {end} but has later entries"
+        )
     } else {
         return Ok(());
     };

@@ -18,8 +18,8 @@ pub enum LogError {
     /// The log, or a file of it, was written by another raft node: somebody mixed up data
     /// directories. Using it would make this node claim the other node's votes and entries.
     #[error(
-        "the raft log in {path} belongs to raft node {owner}, not to {own}; give this agent the \
-         data directory that is its own, whole, or an empty one"
+        "the raft log in {path} belongs to raft node {owner}, not to {own}; give this agent its \
+         own complete data directory, or an empty one"
     )]
     Foreign {
         /// The directory, or the file of it.
@@ -62,9 +62,9 @@ pub enum LogError {
     /// gone. Without them it could vote twice in a term, or elect a leader that lacks committed
     /// entries.
     #[error(
-        "the raft log in {path} ends at byte {end}{}, but had been synced up to byte \
-         {synced}{}: what this server acknowledged is missing; {}, or, if there is no other, \
-         remove {} to go on without what is missing",
+        "the raft log in {path} ends at byte {end}{}, but had been synced up to byte {synced}{}: \
+         data that this server acknowledged is missing; {}, or, if there is no other server, \
+         remove {} to continue without that data",
         index(*last),
         index(*synced_last),
         ANEW,
@@ -86,7 +86,7 @@ pub enum LogError {
     },
     /// There are snapshots, but the log that belongs to them is gone, and the votes with it.
     #[error(
-        "there are snapshots beside it, but the raft log in {path} is gone; bring it back, or {}",
+        "snapshots exist, but the raft log in {path} is gone; bring it back, or {}",
         ANEW
     )]
     Gone {

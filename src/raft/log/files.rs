@@ -99,11 +99,11 @@ impl Damage {
 /// checksums, which do not help.
 fn in_words(error: &io::Error) -> &'static str {
     if error.to_string().contains("checksum") {
-        "the checksum of what is there does not match"
+        "the checksum of the record does not match"
     } else if error.kind() == io::ErrorKind::UnexpectedEof {
         "the rest of it is missing"
     } else {
-        "what is there is no record of a raft log"
+        "the data is not a raft log record"
     }
 }
 

@@ -53,7 +53,7 @@ impl Mark {
         };
         let point = decode(&bytes);
         if point.is_none() {
-            tracing::warn!(path = %path.display(), "mark of the raft log not readable");
+            tracing::warn!(path = %path.display(), "ignoring unreadable raft log sync mark");
         }
         Ok(point)
     }
@@ -80,7 +80,7 @@ impl Mark {
     pub(super) fn set(&self, point: Point) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(
-                "{} was removed under the running server",
+                "{} was removed while the server was running",
                 self.path.display()
             );
             return Err(io::Error::new(io::ErrorKind::NotFound, text));

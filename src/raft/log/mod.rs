@@ -177,10 +177,9 @@ impl LogStore {
     }
 
     fn lock(&self) -> io::Result<MutexGuard<'_, Kind>> {
-        self.shared
-            .log
-            .lock()
-            .map_err(|_poisoned| io::Error::other("the raft log broke in an earlier call"))
+        self.shared.log.lock().map_err(|_poisoned| {
+            io::Error::other("the raft log is unusable after an earlier panic")
+        })
     }
 
     fn read(&self, range: (u64, u64), bytes_max: usize) -> io::Result<Vec<Entry>> {

@@ -193,7 +193,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
         if self.is_for_heartbeats && !self.quorum.lets_speak(self.began) {
-            let reason = "held back, as no quorum answers";
+            let reason = "heartbeats are paused because no quorum answers";
             return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
         }
         let deadline = if rpc.entries.is_empty() {
@@ -283,5 +283,5 @@ fn unreadable(reason: impl ToString) -> RPCError<TypeConfig> {
 }
 
 fn unexpected() -> RPCError<TypeConfig> {
-    unreadable("peer answered something else than was asked")
+    unreadable("peer sent an answer of the wrong type")
 }

@@ -156,7 +156,7 @@ impl Inbox {
             .await
             .map_err(|error| malformed(error.to_string()))?;
         if meta.last_log_id != transfer.last_log_id {
-            let reason = "snapshot covers something else than its sender said";
+            let reason = "snapshot does not end at the log entry that its sender announced";
             return Err(malformed(reason.to_owned()));
         }
         let snapshot = Snapshot {

@@ -100,7 +100,9 @@ pub(super) fn unpack<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, String> {
 
 fn check_size(bytes: usize) -> Result<(), String> {
     if bytes > MESSAGE_BYTES_MAX {
-        return Err(format!("{bytes} bytes are more than {MESSAGE_BYTES_MAX}"));
+        return Err(format!(
+            "a message of {bytes} bytes exceeds the limit of {MESSAGE_BYTES_MAX}"
+        ));
     }
     Ok(())
 }

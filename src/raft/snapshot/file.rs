@@ -77,11 +77,11 @@ pub(in crate::raft) fn encode(
 pub(in crate::raft) fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, State), SnapshotError> {
     let mut rest = bytes;
     if take(&mut rest)? != *MAGIC {
-        return Err(damaged("it does not begin as one"));
+        return Err(damaged("it does not start with a snapshot header"));
     }
     let version = u16::from_be_bytes(take(&mut rest)?);
     if !(VERSION..=VERSION_TABLES).contains(&version) {
-        return Err(damaged("its version is not known here"));
+        return Err(damaged("its format version is not supported"));
     }
     let len = u64::from_be_bytes(take(&mut rest)?);
     let sum: [u8; 32] = take(&mut rest)?;
@@ -119,7 +119,7 @@ fn read_body(version: u16, body: &[u8]) -> Result<(SnapshotMeta, State), postcar
 fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], SnapshotError> {
     let (head, rest) = bytes
         .split_first_chunk()
-        .ok_or_else(|| damaged("it ends in its header"))?;
+        .ok_or_else(|| damaged("its header is truncated"))?;
     *bytes = rest;
     Ok(*head)
 }

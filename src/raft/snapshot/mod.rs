@@ -61,9 +61,9 @@ pub enum SnapshotError {
     /// There is a gap between the newest readable snapshot and the start of the log. Unless the
     /// snapshot is restored, this server has to be wiped and to join again.
     #[error(
-        "the raft log in {} begins behind index {purged} and no snapshot in {dir} reaches it{}; \
-         bring a snapshot back, or empty the whole data directory, and the server comes back as \
-         a new one and gets its state from the others",
+        "the raft log in {} begins after index {purged} and no snapshot in {dir} reaches it{}; \
+         bring a snapshot back, or empty the whole data directory, and the server comes back as a \
+         new one and gets its state from the others",
         log_beside(dir).display(),
         not_readable(damaged)
     )]

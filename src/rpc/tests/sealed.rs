@@ -114,11 +114,11 @@ async fn plain_and_sealed_do_not_meet_and_both_are_told() {
     let strict = pki.strict(SERVER);
     let plain = Settings::default();
     let (there, here) = say(&strict, &plain).await;
-    assert!(there.starts_with("it calls in plain"), "{there}");
-    assert!(here.starts_with("it takes TLS only"), "{here}");
+    assert!(there.starts_with("it connects in plaintext"), "{there}");
+    assert!(here.starts_with("it requires TLS"), "{here}");
     let (there, here) = say(&plain, &strict).await;
-    assert!(there.starts_with("it calls with TLS"), "{there}");
-    assert!(here.starts_with("it speaks plain"), "{here}");
+    assert!(there.starts_with("it connects with TLS"), "{there}");
+    assert!(here.starts_with("it accepts only plaintext"), "{here}");
 }
 
 #[tokio::test]
@@ -128,25 +128,19 @@ async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_tol
     // The caller trusts another CA.
     let (there, here) = say(&strict, &foreign.strict(SERVER)).await;
     assert!(
-        there.contains("another CA signed it than the one it trusts"),
+        there.contains("a CA that the other agent does not trust"),
         "{there}"
     );
-    assert!(
-        here.contains("another CA signed it than the one in ca_file"),
-        "{here}"
-    );
+    assert!(here.contains("not signed by the CA in ca_file"), "{here}");
     // The caller trusts the right CA but presents a certificate from another CA.
     let mixed = Settings {
         ca_file: strict.ca_file.clone(),
         ..foreign.strict(SERVER)
     };
     let (there, here) = say(&strict, &mixed).await;
+    assert!(there.contains("not signed by the CA in ca_file"), "{there}");
     assert!(
-        there.contains("another CA signed it than the one in ca_file"),
-        "{there}"
-    );
-    assert!(
-        here.contains("another CA signed it than the one it trusts"),
+        here.contains("a CA that the other agent does not trust"),
         "{here}"
     );
     let nameless = Settings {
@@ -156,10 +150,10 @@ async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_tol
         ..pki.strict(SERVER)
     };
     let (there, here) = say(&strict, &nameless).await;
-    assert!(there.contains("it shows none"), "{there}");
-    assert!(here.contains("it wants one"), "{here}");
+    assert!(there.contains("none was presented"), "{there}");
+    assert!(here.contains("a certificate is required"), "{here}");
     let (there, here) = say(&pki.strict(CLIENT), &strict).await;
-    assert!(there.contains("it is not for the name"), "{there}");
+    assert!(there.contains("it has the wrong name"), "{there}");
     assert!(
         here.contains("it has to be for server.dc1.consul, and is for"),
         "{here}"
@@ -195,7 +189,7 @@ async fn what_is_not_verified_keeps_nobody_out_and_what_is_does() {
         &nameless(foreign.strict(SERVER)),
     )
     .await;
-    assert!(here.contains("another CA"), "{here}");
+    assert!(here.contains("not signed by the CA"), "{here}");
 }
 
 #[tokio::test]

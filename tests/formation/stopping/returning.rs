@@ -180,7 +180,7 @@ async fn a_damaged_note_of_when_a_server_was_there_can_be_removed_and_costs_noth
     assert_eq!(server.ended().await, Some(1));
     let line = server.logged("last-seen.record is damaged").await;
     assert!(
-        line.contains("remove it, and the agent writes it anew"),
+        line.contains("remove it, and the agent recreates it"),
         "{line}"
     );
     std::fs::remove_file(note).unwrap();

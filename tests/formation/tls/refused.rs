@@ -74,20 +74,23 @@ async fn no_certificate_one_of_another_ca_and_a_clients_for_a_server_are_refused
     let a_clients = flag(&pki.mutual(&world, "client.hcl", "client"));
 
     let mut plain = world.agent(4, &[&world.list([1])[0]]);
-    let (here, there) = ("it takes TLS only", "it calls in plain");
+    let (here, there) = ("it requires TLS", "it connects in plaintext");
     stays_out(&mut plain, &servers, here, there).await;
     let mut plain = server(&world, 5, &[]);
     let (here, there) = (
-        "it calls with TLS, and this agent has no",
-        "it speaks plain",
+        "it connects with TLS, but this agent has no",
+        "it accepts only plaintext",
     );
     stays_out(&mut plain, &servers, here, there).await;
     let mut foreign = server(&world, 6, &[&other_ca]);
-    let (here, there) = ("than the one it trusts", "than the one in ca_file");
+    let (here, there) = (
+        "the other agent does not trust",
+        "not signed by the CA in ca_file",
+    );
     stays_out(&mut foreign, &servers, here, there).await;
     let mut disguised = server(&world, 7, &[&a_clients]);
     let there = "it has to be for server.dc1.consul, and is for client.dc1.consul";
-    stays_out(&mut disguised, &servers, "it is not for the name", there).await;
+    stays_out(&mut disguised, &servers, "it has the wrong name", there).await;
 
     for server in &servers {
         assert_eq!(server.leader().await, leader);
@@ -108,9 +111,9 @@ async fn a_server_with_a_clients_certificate_founds_nothing_until_it_is_given_a_
         says(server, "tls-mismatch").await;
         assert_eq!(server.leader().await, "");
     }
-    let line = servers[2].logged("who speaks as a server").await;
+    let line = servers[2].logged("a server must present").await;
     assert!(line.contains("tls-mismatch"), "{line}");
-    servers[0].logged("who speaks as a server").await;
+    servers[0].logged("a server must present").await;
     pki.mutual(&world, "s3.hcl", "server");
     servers[2].signal("HUP").await;
     for server in &servers {

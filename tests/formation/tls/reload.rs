@@ -133,5 +133,5 @@ async fn a_ca_is_replaced_by_reloads_without_a_failed_write_and_a_bad_file_chang
     let stale = old.mutual(world, "stale.hcl", "client");
     let stale = world.agent(6, &[&flag(&stale), listed]);
     let line = says(&stale, "tls-mismatch").await;
-    assert!(line.contains("another CA signed it"), "{line}");
+    assert!(line.contains("not signed by the CA"), "{line}");
 }

@@ -44,7 +44,7 @@ async fn the_survivor_of_a_majority_that_hangs_names_it_before_gossip_gives_it_u
     let missing = Some(&["n1", "n2"][..]);
     let said = all_miss(fault, code, missing, &[&three[2], &client]).await;
     let line = said[0]["Line"].as_str().unwrap();
-    let told = "n1 (is there, and its server port does not answer)";
+    let told = "n1 (is alive, but its server port does not answer)";
     assert!(line.contains(told), "{line}");
     for server in &three[..2] {
         server.signal("CONT").await;

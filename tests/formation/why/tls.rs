@@ -60,7 +60,7 @@ async fn a_certificate_for_another_name_is_named_on_both_sides() {
     let pki = Pki::new(&world, "pki");
     let agents = four(&world, &pki, "client", Vec::new());
     let there = "it has to be for server.dc1.consul, and is for client.dc1.consul";
-    both_sides_say(&agents, "it is not for the name", there).await;
+    both_sides_say(&agents, "it has the wrong name", there).await;
 }
 
 #[tokio::test]
@@ -70,6 +70,6 @@ async fn a_clock_that_puts_certificates_out_of_date_is_named_on_both_sides() {
     let clock = Clock::new(&world);
     let agents = four(&world, &pki, "server", clock.env(LATER_S));
     let here = "it has expired; renew it, or set the clock";
-    let there = "it is out of date there; renew it, or set the clock";
+    let there = "by the other agent's clock; renew it, or set the clock";
     both_sides_say(&agents, here, there).await;
 }
