@@ -16,7 +16,7 @@ use super::{
 /// What to do next. The driver must handle every variant.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Decision {
-    /// Write this ledger, synced; then decide anew.
+    /// Write this ledger, synced; then decide again.
     Write {
         /// The next ledger.
         ledger: Ledger,

@@ -26,7 +26,7 @@ pub struct Tally {
 pub enum Verdict {
     /// Answers are missing.
     Pending,
-    /// Rule 8: write this ledger, synced; then decide anew, which says `Initialize`.
+    /// Rule 8: write this ledger, synced; then decide again, which says `Initialize`.
     Found(Ledger),
     /// Write this ledger, synced; tell all that were asked that the ballot is over; back off with
     /// jitter before the next proposal.
@@ -73,7 +73,7 @@ pub enum Aborted {
 
 impl Tally {
     /// Begins a proposal: gives the ledger to write, synced, before [`Message::Prepare`] is sent
-    /// to the draft's servers. `None` if the ledger is not blank any more: decide anew.
+    /// to the draft's servers. `None` if the ledger is not blank any more: decide again.
     ///
     /// [`Message::Prepare`]: super::Message::Prepare
     pub fn begin(view: &View, draft: Draft, cluster: ClusterId) -> Option<(Ledger, Self)> {
