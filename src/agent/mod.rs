@@ -3,64 +3,23 @@
 //!
 //! ```text
 //! sources --> join engine --> gossip --> bootstrap rules --> raft --> leader's duties
-//!    ^  (join_driver)           |         (founding)          |       (reconcile)
+//!    ^  (join)                  |         (server)            |       (server)
 //!    +--- again when alone -----+                             +--> state <- local <- route <- http
 //! ```
 //!
 //! It owns the clock, the randomness and the tasks, and contains no rules. To embed an agent, call
 //! [`Agent::start`].
 
-mod addresses;
-mod adopt;
-mod age;
 mod api;
-mod dns;
-mod enrolment;
-mod evidence;
-mod founding;
-mod ghosts;
-mod gossip;
-mod gossip_keys;
-mod health;
-mod join_driver;
-mod keeper;
-mod leaving;
-mod lives;
-mod local;
-mod lookup;
-mod manager;
-mod member_log;
+mod common;
+mod join;
+mod lifecycle;
 mod membership;
-mod newcomer;
-mod node;
-mod obstacle;
-mod paced;
-mod parts;
-mod rebalance;
-mod reconcile;
-pub mod recover;
-mod register;
-mod reload;
-mod removed;
+mod protocol;
 mod route;
-mod run;
+mod running;
 mod server;
-mod servers;
-mod service;
-mod session_timers;
-mod start;
-mod stats;
-mod statsd;
-mod stranded;
-mod tasks;
-mod transport;
-mod twin;
-mod unreached;
-mod upgrade;
-mod voters;
-mod watches;
 mod why;
-mod wire;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -79,13 +38,14 @@ use crate::http::Node;
 use crate::raft::RaftError;
 use crate::rpc::RpcError;
 use crate::tls::TlsError;
-use node::AgentNode;
-use parts::Parts;
-use tasks::Tasks;
+use api::node::AgentNode;
+use common::tasks::Tasks;
+use running::Parts;
 
-pub(crate) use lookup::chain;
-pub use reload::Reload;
-pub use run::run;
+pub(crate) use join::lookup::chain;
+pub use lifecycle::run::run;
+pub use running::reload::Reload;
+pub use server::recover;
 
 /// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
 #[derive(Debug)]
@@ -96,7 +56,7 @@ pub struct Agent {
     dns_addr: Option<SocketAddr>,
     deaths: mpsc::Receiver<String>,
     ends: mpsc::Receiver<End>,
-    wishes: Option<mpsc::Receiver<reload::Wish>>,
+    wishes: Option<mpsc::Receiver<running::reload::Wish>>,
 }
 
 /// Why an agent ended without being stopped.
@@ -284,13 +244,13 @@ impl Agent {
         self.parts.why.clone()
     }
 
-    fn settings(&self) -> Arc<reload::Settings> {
+    fn settings(&self) -> Arc<running::reload::Settings> {
         Arc::clone(&self.parts.settings)
     }
 
     /// The receiver for reload requests. After the first call it returns a receiver that never gets
     /// any.
-    fn wishes(&mut self) -> mpsc::Receiver<reload::Wish> {
+    fn wishes(&mut self) -> mpsc::Receiver<running::reload::Wish> {
         let taken = self.wishes.take();
         taken.unwrap_or_else(|| mpsc::channel(1).1)
     }
@@ -317,7 +277,7 @@ impl Agent {
         self.parts.before_stop().await;
         self.tasks.stop().await;
         if let Some(raft) = &self.parts.raft {
-            age::note(&self.parts.dir, self.parts.host.now_ms()).await;
+            server::rejoin_age::note(&self.parts.dir, self.parts.host.now_ms()).await;
             raft.shutdown().await;
         }
         self.parts.gossip.stop().await;

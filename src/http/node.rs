@@ -1,7 +1,7 @@
 //! What the HTTP API needs from the agent.
 //!
 //! Agents also send many of these types to each other on the server port, in `postcard` (see
-//! `agent/wire.rs`). So fields are never added, removed or reordered, and new enum variants go to
+//! `agent/protocol`). So fields are never added, removed or reordered, and new enum variants go to
 //! the end.
 
 use std::collections::BTreeMap;

@@ -5,9 +5,14 @@
 //! tried again. A write whose result is unknown is never repeated: if it was done the first time,
 //! the repetition could undo a write that another client made in between.
 
+pub(crate) mod local;
 mod pulse;
+pub(crate) mod rebalance;
+pub(crate) mod servers;
+pub(crate) mod session_timers;
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;
+pub(crate) mod voters;
 mod why;
 
 use std::net::SocketAddr;
@@ -15,13 +20,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::local::Local;
-use super::servers::Servers;
-use super::wire::{self, Envelope, Request, Response};
+use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::types::{Member, MemberStatus};
+use local::Local;
+use servers::Servers;
 
 /// Pause before the second attempt. It doubles up to [`PAUSE_MAX`], and ends early when the leader
 /// changes.
@@ -31,7 +36,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Finds a server for requests of this agent, and for requests that other agents send here.
 #[derive(Debug)]
-pub(super) struct Router {
+pub(crate) struct Router {
     gossip: Gossip,
     pool: Pool,
     local: Option<Local>,
@@ -49,7 +54,7 @@ enum Try {
 
 impl Router {
     /// On a server with its own raft node, on a client without.
-    pub(super) fn new(gossip: Gossip, pool: Pool, local: Option<Local>, hold: Duration) -> Self {
+    pub(crate) fn new(gossip: Gossip, pool: Pool, local: Option<Local>, hold: Duration) -> Self {
         Self {
             gossip,
             pool,
@@ -64,7 +69,7 @@ impl Router {
     /// # Errors
     /// `NoServers`, at once, on a client that knows none. Otherwise the error of the last attempt,
     /// when the hold time is over.
-    pub(super) async fn ask(&self, request: Request) -> Result<Response, NodeError> {
+    pub(crate) async fn ask(&self, request: Request) -> Result<Response, NodeError> {
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;
         loop {
@@ -83,17 +88,17 @@ impl Router {
     }
 
     /// This server's own raft node and state; `None` on a client.
-    pub(super) const fn local(&self) -> Option<&Local> {
+    pub(crate) const fn local(&self) -> Option<&Local> {
         self.local.as_ref()
     }
 
     /// The connections to other agents.
-    pub(super) const fn pool(&self) -> &Pool {
+    pub(crate) const fn pool(&self) -> &Pool {
         &self.pool
     }
 
     /// Whether this agent is a server that is stopping. Its callers should ask another server.
-    pub(super) fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         let local = self.local.as_ref();
         local.is_some_and(|local| local.stopping().is_cancelled())
     }
@@ -168,7 +173,7 @@ impl Router {
     }
 
     /// Asks one particular server; `None` if it does not answer.
-    pub(super) async fn ask_at(
+    pub(crate) async fn ask_at(
         &self,
         server: SocketAddr,
         request: &Request,
@@ -184,7 +189,7 @@ impl Router {
     }
 
     /// Addresses of the servers that are alive in gossip.
-    pub(super) fn servers(&self) -> Vec<SocketAddr> {
+    pub(crate) fn servers(&self) -> Vec<SocketAddr> {
         let members = self.gossip.members();
         let alive = members
             .iter()
@@ -196,12 +201,12 @@ impl Router {
 
     /// Whether this agent may write its own node to the catalogue. A server that left, or has not
     /// been added to raft yet, may not.
-    pub(super) fn is_welcome(&self) -> bool {
+    pub(crate) fn is_welcome(&self) -> bool {
         self.local.as_ref().is_none_or(Local::is_peer)
     }
 
     /// Returns once there is a server to ask. On a server it returns at once.
-    pub(super) async fn servers_known(&self) {
+    pub(crate) async fn servers_known(&self) {
         let mut members = self.gossip.watch();
         while self.local.is_none() && self.servers().is_empty() {
             if members.changed().await.is_err() {
@@ -221,7 +226,7 @@ impl Router {
             is_last_hop,
             request: request.clone(),
         };
-        let payload = match wire::encode(&envelope) {
+        let payload = match protocol::encode(&envelope) {
             Ok(payload) => payload,
             Err(error) => return Try::Fatal(NodeError::Failed(error.to_string())),
         };
@@ -234,7 +239,7 @@ impl Router {
             Ok(answer) => answer,
             Err(error) => return after_failure(request, to, &error),
         };
-        match wire::decode(&answer) {
+        match protocol::decode(&answer) {
             Ok(response) => verdict(response),
             Err(error) => Try::Fatal(NodeError::Failed(format!("answer of {to}: {error}"))),
         }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use super::servers::Pulse;
 use super::{Router, Try};
-use crate::agent::servers::Pulse;
-use crate::agent::wire::{Request, Response};
+use crate::agent::protocol::{Request, Response};
 
 /// A server that does not answer a small question within this time counts as silent. Chosen: far
 /// longer than a busy server needs.
@@ -53,7 +53,7 @@ impl Router {
 
     /// Measures how fast every server answers and whether it has a leader, all at the same time,
     /// and sorts the servers.
-    pub(in crate::agent) async fn take_pulses(&self) {
+    pub(crate) async fn take_pulses(&self) {
         let servers = self.servers();
         let pulses = servers.iter().map(|server| self.take_pulse(*server));
         let pulses = join_all(pulses).await;

@@ -52,11 +52,11 @@ struct Script {
 impl Service for Script {
     fn call(&self, _caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
         async move {
-            let envelope: Envelope = wire::decode(&payload).unwrap();
+            let envelope: Envelope = protocol::decode(&payload).unwrap();
             self.asked.send_modify(|asked| *asked += 1);
             let act = *self.act.lock().unwrap();
             match act {
-                Act::Answers(answer) => Ok(wire::encode(&answer(&envelope.request)).unwrap()),
+                Act::Answers(answer) => Ok(protocol::encode(&answer(&envelope.request)).unwrap()),
                 Act::Hangs => std::future::pending().await,
             }
         }
@@ -65,7 +65,7 @@ impl Service for Script {
 }
 
 /// A server as the client sees it: a gossip member, and an open server port.
-pub(in crate::agent) struct FakeServer {
+pub(crate) struct FakeServer {
     gossip: Gossip,
     addr: SocketAddr,
     script: Arc<Script>,
@@ -73,7 +73,7 @@ pub(in crate::agent) struct FakeServer {
 }
 
 impl FakeServer {
-    pub(in crate::agent) async fn start(n: u8, client: &Gossip) -> Self {
+    pub(crate) async fn start(n: u8, client: &Gossip) -> Self {
         Self::acting(n, client, IS_LED).await
     }
 
@@ -102,7 +102,7 @@ impl FakeServer {
         }
     }
 
-    pub(in crate::agent) fn asked(&self) -> watch::Receiver<usize> {
+    pub(crate) fn asked(&self) -> watch::Receiver<usize> {
         self.script.asked.subscribe()
     }
 
@@ -164,16 +164,16 @@ fn gossip(n: u8, role: Role) -> Gossip {
 }
 
 /// A client that knows no other member.
-pub(in crate::agent) fn client() -> Gossip {
+pub(crate) fn client() -> Gossip {
     client_of(100)
 }
 
 /// The n-th of several clients.
-pub(in crate::agent) fn client_of(n: u8) -> Gossip {
+pub(crate) fn client_of(n: u8) -> Gossip {
     gossip(n, Role::Client)
 }
 
-pub(in crate::agent) fn router(gossip: &Gossip, hold: Duration) -> Router {
+pub(crate) fn router(gossip: &Gossip, hold: Duration) -> Router {
     Router::new(gossip.clone(), Pool::new(identity(100)), None, hold)
 }
 

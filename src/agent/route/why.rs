@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::Router;
-use crate::agent::lookup::chain;
-use crate::agent::wire::{self, Envelope, Request, Response};
+use crate::agent::join::lookup::chain;
+use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::http::NodeError;
 use crate::types::MemberStatus;
 use crate::why::{Said, ServerWord, Told};
@@ -26,7 +26,7 @@ impl Router {
     ///
     /// # Errors
     /// The last error, on one line.
-    pub(in crate::agent) async fn why(&self) -> Result<Told, String> {
+    pub(crate) async fn why(&self) -> Result<Told, String> {
         let ask = async |server| (server, self.call_why(server).await);
         let turn = self.order.in_turn(&self.servers(), WHY_TRIES);
         let Some((first, others)) = turn.split_first() else {
@@ -49,7 +49,7 @@ impl Router {
 
     /// Asks every living server, at the same time, why it does not serve. `own` is this agent's own
     /// answer, if it is a server.
-    pub(in crate::agent) async fn servers_why(&self, own: Option<Said>) -> Vec<ServerWord> {
+    pub(crate) async fn servers_why(&self, own: Option<Said>) -> Vec<ServerWord> {
         let (members, own_id) = (self.gossip.members(), self.gossip.own().node_id);
         let asked = members.iter().filter_map(|member| {
             let address = member.says.server()?.rpc_addr;
@@ -80,10 +80,10 @@ impl Router {
             is_last_hop: true,
             request: Request::Why,
         };
-        let payload = wire::encode(&envelope).map_err(|error| error.to_string())?;
+        let payload = protocol::encode(&envelope).map_err(|error| error.to_string())?;
         let answer = self.pool.call(server, payload, WHY_DEADLINE).await;
         let answer = answer.map_err(|error| chain(&error))?;
-        match wire::decode(&answer) {
+        match protocol::decode(&answer) {
             Ok(Response::Why(word)) => Ok(Told {
                 by: server.to_string(),
                 said: word.into(),

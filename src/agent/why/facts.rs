@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Sight;
-use crate::agent::obstacle;
-use crate::agent::parts::Parts;
-use crate::agent::twin;
+use crate::agent::membership::conflicts;
+use crate::agent::membership::duplicate;
+use crate::agent::running::Parts;
 use crate::raft::Status;
 use crate::types::{Member, MemberStatus, NodeId};
 use crate::why::{Facts, Voter};
@@ -49,15 +49,15 @@ impl Gatherer {
             leaving: parts.why.leaving.borrow().clone(),
             removed: parts.why.removed.borrow().clone(),
             cluster: parts.membership.cluster(),
-            is_alone: twin::is_alone(&members, self.own),
+            is_alone: duplicate::is_alone(&members, self.own),
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
-            refusal: obstacle::refusal(&parts.gossip),
-            ambiguity: obstacle::ambiguity(&parts.gossip),
-            strangers: obstacle::strangers(&parts.gossip),
+            refusal: conflicts::refusal(&parts.gossip),
+            ambiguity: conflicts::ambiguity(&parts.gossip),
+            strangers: conflicts::strangers(&parts.gossip),
             lacking: lacking(parts, servers.len()),
-            tls_called: obstacle::tls(&parts.tls, &members, false),
-            tls_caller: obstacle::tls(&parts.tls, &members, true),
+            tls_called: conflicts::tls(&parts.tls, &members, false),
+            tls_caller: conflicts::tls(&parts.tls, &members, true),
             is_called_with_another_key: self
                 .is_called_with_another_key(parts.gossip.counters().turned_key),
             founding: parts.founding.as_ref().map(|founding| founding.said()),

@@ -17,12 +17,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing::{info, warn};
 
-use super::join_driver::Sight;
-use super::parts::Parts;
+use crate::agent::join::Sight;
+use crate::agent::running::Parts;
 use crate::types::{Reason, Stage};
 use crate::why::{Report, Said, decide};
 use facts::Gatherer;
-pub(super) use told::{Word, ask_servers};
+pub(crate) use told::{Word, ask_servers};
 
 /// How often facts are checked that report no event. Chosen: probes and the service manager must
 /// learn of a change well within a second.
@@ -37,7 +37,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// What is currently reported.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Shown {
+pub(crate) struct Shown {
     said: Said,
     since: Instant,
     since_ms: u64,
@@ -46,7 +46,7 @@ pub(super) struct Shown {
 
 /// Answers why the agent does not serve. Clones share the answer.
 #[derive(Debug, Clone)]
-pub(super) struct Why {
+pub(crate) struct Why {
     shown: watch::Receiver<Shown>,
     sights: watch::Receiver<Vec<Sight>>,
     pulse: watch::Receiver<Instant>,
@@ -58,7 +58,7 @@ pub(super) struct Why {
 
 /// The sending side, for the loop that finds the reason.
 #[derive(Debug)]
-pub(super) struct Teller {
+pub(crate) struct Teller {
     shown: watch::Sender<Shown>,
     pulse: watch::Sender<Instant>,
     /// The last logged reason and its time; `None` before the first line.
@@ -67,7 +67,7 @@ pub(super) struct Teller {
 
 impl Why {
     /// Starts without a reason. `now_ms` is the host's clock.
-    pub(super) fn new(sights: watch::Receiver<Vec<Sight>>, now_ms: u64) -> (Self, Teller) {
+    pub(crate) fn new(sights: watch::Receiver<Vec<Sight>>, now_ms: u64) -> (Self, Teller) {
         let (shown, seen) = watch::channel(Shown {
             said: Said::plain(Reason::Starting),
             since: Instant::now(),
@@ -92,7 +92,7 @@ impl Why {
     }
 
     /// From now on the agent is stopping or leaving.
-    pub(super) fn leave(&self) {
+    pub(crate) fn leave(&self) {
         self.leaving.send_if_modified(|stages| {
             let is_new = stages.is_none();
             stages.get_or_insert_default();
@@ -102,7 +102,7 @@ impl Why {
 
     /// Reports that this server was removed from its cluster. Returns once the API shows it, or if
     /// the loop hangs.
-    pub(super) async fn remove(&self, said: Said) {
+    pub(crate) async fn remove(&self, said: Said) {
         self.removed.send_replace(Some(said));
         let mut shown = self.shown.clone();
         let told = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
@@ -110,18 +110,18 @@ impl Why {
     }
 
     /// Adds a step of the leave or stop.
-    pub(super) fn tell(&self, stage: String) {
+    pub(crate) fn tell(&self, stage: String) {
         self.leaving
             .send_modify(|stages| stages.get_or_insert_default().push(stage));
     }
 
     /// The steps of the leave or stop so far.
-    pub(super) fn stages(&self) -> Vec<String> {
+    pub(crate) fn stages(&self) -> Vec<String> {
         self.leaving.borrow().clone().unwrap_or_default()
     }
 
     /// The reason with all details.
-    pub(super) fn report(&self) -> Report {
+    pub(crate) fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
             held: shown.since.elapsed(),
@@ -135,7 +135,7 @@ impl Why {
     }
 
     /// Returns when the reason, its text or the state of a source differs from now.
-    pub(super) fn news(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn news(&self) -> impl Future<Output = ()> + use<> {
         let (mut shown, mut sights) = (self.shown.clone(), self.sights.clone());
         shown.mark_unchanged();
         sights.mark_unchanged();
@@ -149,22 +149,22 @@ impl Why {
     }
 
     /// The reason in words.
-    pub(super) fn said(&self) -> Said {
+    pub(crate) fn said(&self) -> Said {
         self.shown.borrow().said.clone()
     }
 
     /// Whether the loop has run recently.
-    pub(super) fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         self.pulse.borrow().elapsed() < LIVE_WITHIN
     }
 
     /// Marks the current reason as seen.
-    pub(super) fn mark(&mut self) {
+    pub(crate) fn mark(&mut self) {
         self.shown.mark_unchanged();
     }
 
     /// Returns when the reason or its text has changed since the last call.
-    pub(super) async fn changed(&mut self) {
+    pub(crate) async fn changed(&mut self) {
         if self.shown.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
@@ -172,7 +172,7 @@ impl Why {
 }
 
 /// Runs until the agent stops.
-pub(super) async fn run(parts: Arc<Parts>, teller: Teller) {
+pub(crate) async fn run(parts: Arc<Parts>, teller: Teller) {
     let mut gatherer = Gatherer::new(&parts);
     let mut events = Events::new(&parts);
     let mut look = interval(LOOK_EVERY);
@@ -188,7 +188,7 @@ pub(super) async fn run(parts: Arc<Parts>, teller: Teller) {
 }
 
 impl Teller {
-    pub(super) fn tell(&self, said: Said, is_formed: bool, now_ms: u64) {
+    pub(crate) fn tell(&self, said: Said, is_formed: bool, now_ms: u64) {
         self.pulse.send_replace(Instant::now());
         if self.is_line(&said) {
             log(&said);

@@ -16,12 +16,12 @@ const ASK_EVERY: Duration = Duration::from_secs(2);
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 /// The last answer of a server, or why there is none; `None` before the first.
-pub(in crate::agent) type Word = Option<Result<Told, String>>;
+pub(crate) type Word = Option<Result<Told, String>>;
 
 /// Asks until the agent stops. Asks at once when this agent appears in the catalogue, because that
 /// means that there is a leader.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(in crate::agent) async fn ask_servers(
+pub(crate) async fn ask_servers(
     router: Arc<Router>,
     mut registered: watch::Receiver<bool>,
     word: watch::Sender<Word>,

@@ -1,0 +1,199 @@
+//! Connects the DNS server with the catalogue.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use tracing::info;
+
+use super::node::AgentNode;
+use crate::agent::common::tasks::Tasks;
+use crate::agent::route::local::Local;
+use crate::agent::running::Parts;
+use crate::dns::{Catalog, Found, Ports};
+use crate::http::{Consistency, Node as _, Read};
+use crate::state::{Answer, Query, State};
+
+/// How many services are kept ready for answers. Chosen: most clusters have fewer. Beyond it, the
+/// cache starts over.
+const SERVICES_MAX: usize = 1_024;
+
+/// Answers DNS queries until the agent stops. Returns the first listening address.
+pub(crate) fn serve(ports: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<SocketAddr> {
+    let first = ports.addrs().first().copied()?;
+    for addr in ports.addrs() {
+        for network in ["udp", "tcp"] {
+            info!(target: "agent", address = %addr, network, "Started DNS server");
+        }
+    }
+    let catalog = Arc::new(AgentCatalog {
+        parts: Arc::clone(parts),
+        node: AgentNode::new(Arc::clone(parts)),
+        ready: Ready::default(),
+    });
+    let stopping = tasks.stopping().cancelled_owned();
+    tasks.spawn_to_end("dns", ports.serve(catalog, stopping));
+    Some(first)
+}
+
+/// The catalogue, read from this server's state or through another server.
+struct AgentCatalog {
+    parts: Arc<Parts>,
+    node: AgentNode,
+    ready: Ready,
+}
+
+impl Catalog for AgentCatalog {
+    fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>> {
+        // A stale read on a server uses its own state directly: the usual path of a read would cost
+        // more than the lookup.
+        let local = self.parts.router.local().filter(|_| is_stale);
+        if let Some((state, age)) = local.and_then(Local::state) {
+            let answer = self.ready.answer(&state, &query);
+            return std::future::ready(Ok(Found { answer, age })).boxed();
+        }
+        let consistency = if is_stale {
+            Consistency::Stale
+        } else {
+            Consistency::Default
+        };
+        let read = Read {
+            query,
+            consistency,
+            min_index: None,
+            wait: Duration::ZERO,
+        };
+        async {
+            let found = self.node.read(read).await;
+            let found = found.map_err(|error| error.to_string())?;
+            Ok(Found {
+                answer: Arc::new(found.answer),
+                age: Duration::from_millis(found.last_contact_ms),
+            })
+        }
+        .boxed()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.parts.now_ms()
+    }
+}
+
+/// A cache of the last answers for services. The same services are queried again and again, and
+/// change rarely.
+#[derive(Default)]
+struct Ready {
+    /// Key: the service name. Value: the index of the answer, and the answer.
+    services: Mutex<HashMap<String, (u64, Arc<Answer>)>>,
+}
+
+impl Ready {
+    fn answer(&self, state: &State, query: &Query) -> Arc<Answer> {
+        let Query::Instances {
+            service: Some(name),
+        } = query
+        else {
+            return Arc::new(state.query(query).1);
+        };
+        let index = state.index_of(query);
+        let mut services = self.services.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, answer)) = services.get(name).filter(|(at, _)| *at == index) {
+            return Arc::clone(answer);
+        }
+        let answer = Arc::new(state.query(query).1);
+        // Do not cache names that do not exist: there is no limit to their number.
+        let is_known = matches!(&*answer, Answer::Instances(found) if !found.is_empty());
+        if services.len() >= SERVICES_MAX {
+            services.clear();
+        }
+        if is_known {
+            services.insert(name.clone(), (index, Arc::clone(&answer)));
+        } else {
+            services.remove(name);
+        }
+        answer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_proto::op::{Message, Query as Asked};
+    use hickory_proto::rr::{Name, RecordType};
+    use tokio::net::UdpSocket;
+
+    use super::*;
+    use crate::agent::Agent;
+    use crate::config;
+    use crate::state::{Command, NodeInfo, Registration};
+    use crate::types::Service;
+
+    /// Registers the service `db` on the node `db`.
+    fn register(port: u16) -> Command {
+        let registration = Registration {
+            node: NodeInfo {
+                id: None,
+                name: "db".parse().unwrap(),
+                address: "10.0.0.7".to_owned(),
+                datacenter: "dc1".to_owned(),
+                tagged_addresses: [].into(),
+                meta: [].into(),
+                locality: None,
+            },
+            skip_node_update: false,
+            service: Some(Service {
+                id: "db".to_owned(),
+                name: "db".to_owned(),
+                port,
+                ..Service::default()
+            }),
+            checks: Vec::new(),
+        };
+        Command::Register(vec![registration])
+    }
+
+    #[test]
+    fn a_service_is_put_together_anew_only_after_a_change_of_it() {
+        let (mut state, ready) = (State::default(), Ready::default());
+        let query = Query::Instances {
+            service: Some("db".to_owned()),
+        };
+        state.apply(1, &register(5432));
+        let first = ready.answer(&state, &query);
+        state.apply(
+            2,
+            &Command::KvDeleteTree {
+                prefix: String::new(),
+            },
+        );
+        assert!(Arc::ptr_eq(&first, &ready.answer(&state, &query)));
+        state.apply(3, &register(5433));
+        assert_eq!(*ready.answer(&state, &query), state.query(&query).1);
+        assert_ne!(*first, state.query(&query).1);
+    }
+
+    #[tokio::test]
+    async fn a_service_is_found_as_soon_as_it_is_registered() {
+        let ports = ["--server-port=0", "--serf-lan-port=0", "--http-port=-1"];
+        let words = ["agent", "--dev", "--dns-port=0"].into_iter().chain(ports);
+        let matches = config::command().try_get_matches_from(words).unwrap();
+        let config = config::load(&matches, |_| Ok(())).unwrap().config;
+        let agent = Agent::start(config).await.unwrap();
+        agent.node().apply(register(5432)).await.unwrap();
+
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        socket.connect(agent.dns_addr().unwrap()).await.unwrap();
+        let mut question = Message::query();
+        let name = Name::from_ascii("_db._tcp.service.consul.").unwrap();
+        question.add_query(Asked::query(name, RecordType::SRV));
+        socket.send(&question.to_vec().unwrap()).await.unwrap();
+        let mut buffer = [0; 512];
+        let length = socket.recv(&mut buffer).await.unwrap();
+        let answer = Message::from_vec(&buffer[..length]).unwrap();
+        let target = answer.answers[0].data.to_string();
+        assert_eq!(target, "1 1 5432 db.node.dc1.consul.");
+        agent.stop().await;
+    }
+}

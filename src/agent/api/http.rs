@@ -1,0 +1,338 @@
+//! Opens the addresses of the HTTP API before the agent writes anything, and serves them until it
+//! stops.
+
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _, chown};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nix::unistd::{Group, User};
+use tokio::net::{TcpListener, UnixListener, UnixStream};
+use tracing::{info, warn};
+
+use super::node::AgentNode;
+use super::{statsd, watches};
+use crate::agent::AgentError;
+use crate::agent::common::tasks::Tasks;
+use crate::agent::running::Parts;
+use crate::config::{ApiPlace, Config, UnixSockets};
+use crate::host::why_not_bound;
+use crate::http::{Api, Door};
+use crate::tls::Tls;
+
+/// An open address.
+pub(crate) struct Opened {
+    door: Door,
+    /// The address in the form that is logged.
+    shown: String,
+    is_tls: bool,
+    /// The address, if it is an IP address without TLS.
+    plain: Option<SocketAddr>,
+    socket: Option<SocketFile>,
+}
+
+/// The file of a unix socket; it is removed on drop.
+struct SocketFile(PathBuf);
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        // If the file does not exist, that is fine too.
+        drop(fs::remove_file(&self.0));
+    }
+}
+
+/// Opens every address of the API.
+pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<Opened>, AgentError> {
+    let mut opened = Vec::new();
+    for port in config.api_ports() {
+        let mut one = match port.place {
+            ApiPlace::Tcp(addr) => {
+                let listener = TcpListener::bind(addr).await;
+                let listener = listener.map_err(|error| {
+                    let source = why_not_bound(addr, error);
+                    if port.is_tls {
+                        AgentError::Https { addr, source }
+                    } else {
+                        AgentError::Http { addr, source }
+                    }
+                })?;
+                let addr = listener.local_addr().unwrap_or(addr);
+                Opened {
+                    door: listener.into(),
+                    shown: addr.to_string(),
+                    is_tls: port.is_tls,
+                    plain: (!port.is_tls).then_some(addr),
+                    socket: None,
+                }
+            }
+            ApiPlace::Socket(path) => {
+                let listener = listen_at(&path, &config.unix_sockets).await;
+                let listener = listener.map_err(|source| AgentError::Socket {
+                    path: path.clone(),
+                    source,
+                })?;
+                Opened {
+                    door: listener.into(),
+                    shown: path.display().to_string(),
+                    is_tls: port.is_tls,
+                    plain: None,
+                    socket: Some(SocketFile(path)),
+                }
+            }
+        };
+        if port.is_tls {
+            one.door = one.door.with_tls(tls.clone());
+        }
+        opened.push(one);
+    }
+    Ok(opened)
+}
+
+/// Opens a unix socket. A file that an earlier run left behind is replaced. A socket that another
+/// process serves, or a file that isn't a socket, is not.
+async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener> {
+    if let Ok(found) = fs::symlink_metadata(path) {
+        if !found.file_type().is_socket() {
+            let why = "there is a file of another kind; remove it, or take another path";
+            return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
+        }
+        if UnixStream::connect(path).await.is_ok() {
+            let why = "another process listens there; end it, or take another path";
+            return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
+        }
+        warn!(target: "agent", path = %path.display(), "Replacing socket");
+        fs::remove_file(path)?;
+    }
+    let listener = UnixListener::bind(path)?;
+    let given = give(path, owner);
+    // If this fails, the agent doesn't start, and nothing else would remove the file.
+    given.inspect_err(|_error| drop(fs::remove_file(path)))?;
+    Ok(listener)
+}
+
+/// Sets the owner and mode of a socket as configured.
+fn give(path: &Path, owner: &UnixSockets) -> io::Result<()> {
+    let unknown = |setting: &str, name: &str| {
+        let why =
+            format!("{setting} = {name:?} is not known on this machine; take a name or an id");
+        io::Error::new(io::ErrorKind::InvalidInput, why)
+    };
+    let id = |setting, name: &Option<String>, look_up: fn(&str) -> Option<u32>| {
+        let found = name.as_deref().map(|name| {
+            let id = name.parse().ok().or_else(|| look_up(name));
+            id.ok_or_else(|| unknown(setting, name))
+        });
+        found.transpose()
+    };
+    let user = id("unix_sockets.user", &owner.user, |name| {
+        Some(User::from_name(name).ok()??.uid.as_raw())
+    })?;
+    let group = id("unix_sockets.group", &owner.group, |name| {
+        Some(Group::from_name(name).ok()??.gid.as_raw())
+    })?;
+    if user.is_some() || group.is_some() {
+        chown(path, user, group)?;
+    }
+    match owner.mode {
+        Some(mode) => fs::set_permissions(path, fs::Permissions::from_mode(mode)),
+        None => Ok(()),
+    }
+}
+
+/// Serves the API at every address. Returns the first one without TLS.
+pub(crate) fn serve(opened: Vec<Opened>, parts: &Arc<Parts>, tasks: &Tasks) -> Option<SocketAddr> {
+    let first = opened.iter().find_map(|one| one.plain);
+    let api = Api::new(Arc::new(AgentNode::new(Arc::clone(parts))));
+    for one in opened {
+        let network = if one.socket.is_some() { "unix" } else { "tcp" };
+        let protocol = if one.is_tls { "https" } else { "http" };
+        info!(target: "agent", address = one.shown, network, protocol, "Starting server");
+        let (api, stopping) = (api.clone(), tasks.stopping());
+        tasks.spawn_to_end("http", async move {
+            api.serve(one.door, stopping.cancelled_owned()).await;
+            drop(one.socket);
+        });
+    }
+    tasks.spawn("watches", watches::run(api.clone(), parts.settings.watch()));
+    let telemetry = Arc::new(parts.config.telemetry.clone());
+    tasks.spawn("statsd", statsd::run(api, telemetry));
+    first
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
+    use bytes::Bytes;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+    use crate::agent::{Agent, Reload};
+    use crate::config;
+    use crate::http::{Access, Client, ClientError, Got};
+    use crate::tls::Caller;
+    use crate::tls::make::{Ca, Wish};
+
+    /// The settings of a server in memory that opens only the ports in this text.
+    fn settings(text: &str) -> Config {
+        let hcl = format!("--hcl={text}");
+        let words = [
+            "agent",
+            "--dev",
+            "--server-port=0",
+            "--serf-lan-port=0",
+            "--dns-port=-1",
+            &hcl,
+        ];
+        let matches = config::command().try_get_matches_from(words).unwrap();
+        config::load(&matches, |_| Ok(())).unwrap().config
+    }
+
+    /// Creates a CA, and a certificate for this machine signed by it.
+    fn certify(dir: &Path, name: &str) {
+        let path = |file: &str| dir.join(format!("{name}-{file}.pem"));
+        let ca = Ca {
+            common_name: name.to_owned(),
+            days: 1,
+            domains: Vec::new(),
+        };
+        let ca = ca.make().unwrap();
+        fs::write(path("ca"), ca.certificate).unwrap();
+        fs::write(path("ca-key"), ca.key).unwrap();
+        let wish = Wish {
+            name: "server.dc1.consul".to_owned(),
+            days: 1,
+            dns_names: Vec::new(),
+            addresses: Vec::new(),
+        };
+        let own = wish.make(&path("ca"), &path("ca-key")).unwrap();
+        fs::write(path("own"), own.certificate).unwrap();
+        fs::write(path("own-key"), own.key).unwrap();
+    }
+
+    #[tokio::test]
+    async fn https_alone_serves_and_a_reload_takes_another_certificate() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().to_owned();
+        let socket = path.join("api.sock");
+        let at = path.clone();
+        let text = move |name: &str| {
+            let at = at.display();
+            format!(
+                "ports {{ http = -1 https = 8501 }} addresses {{ https = \"unix://{at}/api.sock\" }}\n\
+                 tls {{ https {{ cert_file = \"{at}/{name}-own.pem\" key_file = \"{at}/{name}-own-key.pem\" }} }}"
+            )
+        };
+        for name in ["one", "other"] {
+            certify(&path, name);
+        }
+        let agent = Agent::start(settings(&text("one"))).await.unwrap();
+        let ask = async |ca: &str| -> Result<Got, ClientError> {
+            let access = Access {
+                address: Some(format!("unix://{}", socket.display())),
+                wants_tls: true,
+                tls: Caller {
+                    ca: Some(path.join(ca)),
+                    ..Caller::default()
+                },
+                ..Access::default()
+            };
+            let client = Client::with(access)?;
+            client.get("/v1/agent/members", "", &[]).await
+        };
+        ask("one-ca.pem").await.unwrap();
+        ask("other-ca.pem").await.unwrap_err();
+        let reload = Reload {
+            load: Box::new(move || Ok(settings(&text("other")))),
+            set_log_level: Box::new(|_| {}),
+        };
+        agent.settings().reload(&reload).unwrap();
+        ask("other-ca.pem").await.unwrap();
+        ask("one-ca.pem").await.unwrap_err();
+        agent.stop().await;
+        assert!(!socket.exists());
+    }
+
+    /// Accepts one request, answers 200, and returns its body.
+    async fn hear(listener: &TcpListener) -> String {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut text = String::new();
+        loop {
+            if let Some((head, body)) = text.split_once("\r\n\r\n") {
+                let head = head.to_lowercase();
+                let length = head.split_once("content-length: ").unwrap().1;
+                let length = length.split("\r\n").next().unwrap();
+                if body.len() == length.parse::<usize>().unwrap() {
+                    let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+                    stream.write_all(answer).await.unwrap();
+                    return body.to_owned();
+                }
+            }
+            let mut bytes = [0; 4096];
+            let len = stream.read(&mut bytes).await.unwrap();
+            assert_ne!(len, 0, "{text}");
+            text.push_str(std::str::from_utf8(&bytes[..len]).unwrap());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_watch_of_a_file_calls_its_address_at_each_change() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let config = settings(&format!(
+            "ports {{ http = 0 }} watches {{ type = \"key\" key = \"a\" handler_type = \"http\"\n\
+             http_handler_config {{ path = \"http://{addr}/\" }} }}"
+        ));
+        let agent = Agent::start(config).await.unwrap();
+        assert_eq!(hear(&listener).await, "null");
+        let http = agent.http_addr().unwrap().to_string();
+        let client = Client::new(Some(&http), None).unwrap();
+        let value = Bytes::from_static(b"blue");
+        client.put("/v1/kv/", "a", &[], value).await.unwrap();
+        let told = hear(&listener).await;
+        assert!(told.contains("\"Value\":\"Ymx1ZQ==\""), "{told}");
+        agent.stop().await;
+    }
+
+    #[tokio::test]
+    async fn a_socket_that_was_left_over_is_replaced_and_nothing_else_is() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("api.sock");
+        let owner = UnixSockets {
+            user: None,
+            group: Some(rustix::process::getgid().as_raw().to_string()),
+            mode: Some(0o620),
+        };
+        let first = listen_at(&path, &owner).await.unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o7777, 0o620);
+        let taken = listen_at(&path, &owner).await.unwrap_err();
+        assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
+        drop(first);
+        let second = listen_at(&path, &owner).await.unwrap();
+        UnixStream::connect(&path).await.unwrap();
+        drop(second);
+        fs::remove_file(&path).unwrap();
+        fs::write(&path, "precious").unwrap();
+        let other = listen_at(&path, &owner).await.unwrap_err();
+        assert_eq!(other.kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(fs::read_to_string(&path).unwrap(), "precious");
+    }
+
+    #[tokio::test]
+    async fn a_socket_for_a_user_that_is_not_there_is_refused_by_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("api.sock");
+        let owner = UnixSockets {
+            user: Some("nobody-of-this-name".to_owned()),
+            ..UnixSockets::default()
+        };
+        let told = listen_at(&path, &owner).await.unwrap_err().to_string();
+        assert!(
+            told.contains("unix_sockets.user = \"nobody-of-this-name\""),
+            "{told}"
+        );
+        assert!(!path.exists());
+    }
+}

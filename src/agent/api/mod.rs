@@ -1,0 +1,9 @@
+//! What the agent answers on its ports: HTTP, DNS and the server port.
+
+pub(crate) mod dns;
+pub(crate) mod http;
+pub(crate) mod node;
+pub(crate) mod server_port;
+pub(crate) mod stats;
+pub(crate) mod statsd;
+pub(crate) mod watches;

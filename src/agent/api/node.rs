@@ -1,0 +1,257 @@
+//! The agent, as the HTTP API sees it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+
+use super::stats;
+use crate::agent::protocol::upgrade;
+use crate::agent::protocol::{Request, Response};
+use crate::agent::running::Parts;
+use crate::agent::running::register;
+use crate::config::{HttpConfig, UiConfig};
+use crate::http::{
+    Abandoned, AutopilotReport, Found, Node, NodeError, Own, PeerName, RaftConfiguration, Read,
+};
+use crate::services::Services;
+use crate::state::{Applied, Command, SessionEntry};
+use crate::types::{Member, SessionId};
+use crate::why::{Report, ServerWord};
+
+/// Answers what the API asks a running agent.
+#[derive(Debug, Clone)]
+pub(crate) struct AgentNode {
+    parts: Arc<Parts>,
+}
+
+impl AgentNode {
+    pub(crate) const fn new(parts: Arc<Parts>) -> Self {
+        Self { parts }
+    }
+
+    async fn change(&self, request: Request) -> Result<(), NodeError> {
+        match self.parts.router.ask(request).await? {
+            Response::Changed => Ok(()),
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+/// The answer does not fit the request. It is not shown, because it may contain values.
+fn unexpected() -> NodeError {
+    let text = "a server answered something else than was asked; do all run the same version?";
+    NodeError::Failed(text.to_owned())
+}
+
+impl Node for AgentNode {
+    fn own(&self) -> Own {
+        let settings = self.parts.settings.now();
+        Own {
+            meta: register::node_meta(&settings.node_meta),
+            says: self.parts.gossip.own(),
+            settings: settings.describe(),
+            stats: stats::collect(&self.parts),
+        }
+    }
+
+    fn members(&self) -> Vec<Member> {
+        self.parts.gossip.members().to_vec()
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
+        async {
+            // A program that sees a leader may expect this node in the catalogue, so no leader is
+            // reported before that.
+            let is_listed = *self.parts.registered.borrow();
+            match self.parts.router.ask(Request::Leader).await? {
+                Response::Leader(leader) => Ok(leader.filter(|_| is_listed)),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>> {
+        async {
+            match self.parts.router.ask(Request::Peers).await? {
+                Response::Peers(peers) => Ok(peers),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
+        self.parts.join_by_hand(address).boxed()
+    }
+
+    fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>> {
+        self.parts.leave(force).boxed()
+    }
+
+    fn force_leave<'a>(
+        &'a self,
+        name: &'a str,
+        prune: bool,
+    ) -> BoxFuture<'a, Result<(), NodeError>> {
+        async move {
+            let made = self.parts.gossip.force_leave(name, prune);
+            // "agent:" is the prefix of Consul's message.
+            made.map_err(|error| NodeError::NotFound(format!("agent: {error}")))
+        }
+        .boxed()
+    }
+
+    fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
+        async {
+            match self.parts.router.ask(Request::Write(command)).await? {
+                Response::Written(applied) => Ok(applied),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
+        async {
+            let older = upgrade::for_older(&read.query, &self.parts.gossip.members());
+            let is_translated = older.is_some();
+            read.query = older.unwrap_or(read.query);
+            match self.parts.router.ask(Request::Read(read)).await? {
+                Response::Found(found) if is_translated => Ok(Found {
+                    answer: upgrade::from_older(found.answer),
+                    ..found
+                }),
+                Response::Found(found) => Ok(found),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn renew_session(
+        &self,
+        id: SessionId,
+    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
+        async move {
+            match self.parts.router.ask(Request::RenewSession(id)).await? {
+                Response::Session(entry) => Ok(entry),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn raft_configuration(
+        &self,
+        stale: bool,
+    ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>> {
+        async move {
+            match self
+                .parts
+                .router
+                .ask(Request::RaftConfiguration { stale })
+                .await?
+            {
+                Response::RaftConfiguration(configuration) => Ok(configuration),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>> {
+        async {
+            match self.parts.router.ask(Request::Autopilot).await? {
+                Response::Autopilot(report) => Ok(report),
+                _ => Err(unexpected()),
+            }
+        }
+        .boxed()
+    }
+
+    fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
+        let through = self.parts.config.node_name.clone();
+        self.change(Request::RemoveServer { peer, through }).boxed()
+    }
+
+    fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.change(Request::TransferLeader(to)).boxed()
+    }
+
+    fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {
+        async {
+            let read = self.parts.settings.wish().await;
+            read.map_err(NodeError::Failed)?;
+            // The caller of the reload expects the services in the catalogue when it returns.
+            let settings = self.parts.settings.now();
+            let (services, definitions) = (&self.parts.services, &settings.definitions);
+            services
+                .take_files(&definitions.services, &definitions.checks)
+                .await;
+            // A write that failed was logged, and will be repeated.
+            drop(services.synced().await);
+            Ok(())
+        }
+        .boxed()
+    }
+
+    fn services(&self) -> &Services {
+        &self.parts.services
+    }
+
+    fn why(&self) -> Report {
+        let founding = self.parts.founding.as_ref();
+        Report {
+            founding: founding.and_then(|founding| founding.stands().borrow().clone()),
+            ..self.parts.why.report()
+        }
+    }
+
+    fn why_changed(&self) -> BoxFuture<'static, ()> {
+        let news = self.parts.why.news();
+        let Some(founding) = &self.parts.founding else {
+            return news.boxed();
+        };
+        let mut stands = founding.stands();
+        async move {
+            tokio::select! {
+                () = news => {}
+                Ok(()) = stands.changed() => {}
+            }
+        }
+        .boxed()
+    }
+
+    fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
+        let own = self.parts.raft.is_some().then(|| self.parts.why.said());
+        self.parts.router.servers_why(own).boxed()
+    }
+
+    fn ui(&self) -> UiConfig {
+        self.parts.config.ui.clone()
+    }
+
+    fn http(&self) -> HttpConfig {
+        self.parts.settings.now().http.clone()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.parts.now_ms()
+    }
+
+    fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
+        async {
+            match &self.parts.founding {
+                Some(founding) => founding.abandon().await,
+                None => Err(NodeError::Invalid(
+                    "this agent is a client and takes part in no bootstrap; ask a server"
+                        .to_owned(),
+                )),
+            }
+        }
+        .boxed()
+    }
+}

@@ -1,0 +1,122 @@
+//! Answers requests of other agents on the server port.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+
+use crate::agent::join::lookup::chain;
+use crate::agent::protocol::generations::Lives;
+use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
+use crate::agent::route::Router;
+use crate::agent::route::local::Local;
+use crate::agent::server::bootstrap::Founding;
+use crate::agent::why::Why;
+use crate::bootstrap::Speech;
+use crate::http::NodeError;
+use crate::raft::Raft;
+use crate::rpc::{Caller, Refusal, Service};
+use crate::tls::{Fault, Tls};
+
+/// The server port of one server.
+#[derive(Debug)]
+pub(crate) struct ServerPort {
+    pub(crate) raft: Raft,
+    pub(crate) local: Local,
+    pub(crate) router: Arc<Router>,
+    pub(crate) founding: Arc<Founding>,
+    pub(crate) lives: Lives,
+    pub(crate) why: Why,
+    pub(crate) tls: Tls,
+}
+
+impl ServerPort {
+    async fn answer(&self, caller: &Caller, envelope: Envelope) -> Result<Response, Refusal> {
+        let Envelope {
+            is_last_hop,
+            request,
+        } = envelope;
+        if matches!(request, Request::Raft(_) | Request::Founding(_)) {
+            self.admit_server(caller)?;
+        }
+        match request.bounded() {
+            Request::Raft(RaftMessage {
+                cluster,
+                has_committed,
+                message,
+            }) => {
+                self.founding.note_raft_call();
+                let party = &caller.remote.party;
+                self.lives
+                    .check_node(party.node_id, party.generation)
+                    .map_err(|stale| Refusal::new(stale.to_string()))?;
+                self.raft_message(
+                    Speech {
+                        cluster,
+                        has_committed,
+                    },
+                    message,
+                )
+                .await
+            }
+            Request::Founding(message) => {
+                let answer = self
+                    .founding
+                    .answer(caller.remote.party.node_id, &message)
+                    .await;
+                answer
+                    .map(Response::Founding)
+                    .map_err(|error| Refusal::new(chain(&error)))
+            }
+            Request::Why => Ok(Response::Why(self.why.said().into())),
+            request if is_last_hop => {
+                self.founding.note_question();
+                Ok(self.local.answer(&request).await)
+            }
+            request => Ok(match self.router.ask(request).await {
+                Ok(response) => response,
+                Err(NodeError::NoLeader) if self.router.is_stopping() => Response::NotLeader,
+                Err(error) => Response::Failed(error),
+            }),
+        }
+    }
+
+    /// If certificates are configured, accepts raft and bootstrap messages only from agents with a
+    /// server's certificate.
+    fn admit_server(&self, caller: &Caller) -> Result<(), Refusal> {
+        if caller.may_be_server {
+            return Ok(());
+        }
+        let fault = Fault::NotServer(self.tls.server_name());
+        self.tls.note(caller.remote.addr, true, &fault);
+        Err(Refusal::new(fault.as_refusal()))
+    }
+
+    /// Passes a message to raft, if the bootstrap rules accept its cluster.
+    async fn raft_message(&self, speech: Speech, message: Bytes) -> Result<Response, Refusal> {
+        self.founding
+            .admit(speech, &message)
+            .await
+            .map_err(Refusal::new)?;
+        match self.raft.handle(message).await {
+            Ok(message) => Ok(Response::Raft(RaftAnswer {
+                generation: self.lives.own(),
+                message,
+            })),
+            Err(error) => Ok(Response::Failed(NodeError::Failed(error.to_string()))),
+        }
+    }
+}
+
+impl Service for ServerPort {
+    fn call(&self, caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        async move {
+            let refuse = |error: protocol::WireError| Refusal::new(error.to_string());
+            let envelope: Envelope = protocol::decode(&payload).map_err(refuse)?;
+            let response = self.answer(&caller, envelope).await?;
+            protocol::encode(&response).map_err(refuse)
+        }
+        .boxed()
+    }
+}

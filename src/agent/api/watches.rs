@@ -1,0 +1,76 @@
+//! Runs the watches of configuration files: queries the agent's own API, and calls a watch's
+//! handler when the answer changes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::{debug, warn};
+
+use crate::config::Config;
+use crate::definition::{Seen, WatchDefinition};
+use crate::http::Api;
+use crate::services::hand_over;
+use crate::types::Loose;
+
+/// The pause after a failed query, times the number of failures in a row.
+const REST: Duration = Duration::from_secs(5);
+/// The longest pause.
+const REST_MAX: Duration = Duration::from_mins(3);
+
+/// Runs the watches of the current settings, and restarts them after a reload. Never returns.
+pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
+    let mut blocks: Vec<Value> = Vec::new();
+    let mut following = JoinSet::new();
+    loop {
+        let wanted = settings.borrow_and_update().definitions.watches.clone();
+        if wanted != blocks {
+            following.shutdown().await;
+            for block in &wanted {
+                // A block that cannot be parsed was already refused with the settings.
+                let read = Loose::new(block.clone()).ok().map(WatchDefinition::read);
+                if let Some(Ok(watch)) = read {
+                    following.spawn(follow(api.clone(), watch));
+                }
+            }
+            blocks = wanted;
+        }
+        if settings.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}
+
+/// Runs one watch for ever.
+async fn follow(api: Api, watch: WatchDefinition) {
+    let Ok(question) = watch.watched.question() else {
+        return;
+    };
+    let kind = &watch.watched.kind;
+    let (mut seen, mut failures) = (Seen::default(), 0);
+    loop {
+        let (index, answer) = match api.ask(&question, seen.index()).await {
+            Ok(answered) => answered,
+            Err(why) => {
+                failures += 1;
+                let rest = REST.saturating_mul(failures).min(REST_MAX);
+                warn!(target: "agent.watch", kind, error = why, retry = ?rest, "Watch errored");
+                sleep(rest).await;
+                continue;
+            }
+        };
+        failures = 0;
+        let Some(news) = seen.news(&watch.watched, index, answer) else {
+            continue;
+        };
+        match hand_over(&watch.handler, index, &news).await {
+            Ok(said) => debug!(target: "agent.watch", kind, output = said, "watch handler done"),
+            Err(why) => {
+                warn!(target: "agent.watch", kind, error = why, "Failed to run watch handler");
+            }
+        }
+    }
+}

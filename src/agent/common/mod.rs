@@ -1,0 +1,3 @@
+//! What all other folders of the agent use.
+
+pub(crate) mod tasks;

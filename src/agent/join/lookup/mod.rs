@@ -1,0 +1,383 @@
+//! Resolves the entries of `retry_join` to addresses: provider strings, DNS names and plain
+//! addresses.
+
+mod rate_limit;
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use quorate_providers::{Answer, Contact, DnsError, Host, Io, Kind, Query, ResolveError, Retry};
+use tokio::time::timeout;
+
+use crate::join::Cost;
+use crate::types::Address;
+use crate::why::Gap;
+use rate_limit::Paced;
+
+/// How many names are looked up at the same time. Chosen: the name server of a small network can
+/// handle it.
+const NAMES_AT_ONCE: usize = 16;
+/// Time limit for one name, so that time is left for the addresses that are known. Chosen: two
+/// attempts at a silent name server, and some reserve.
+const NAME_DEADLINE: Duration = Duration::from_secs(12);
+
+/// The answer of a source, before names in it are resolved.
+pub(crate) type Text = BTreeSet<(Host, Option<u16>)>;
+
+/// Resolves sources. Clones share their state.
+#[derive(Debug, Clone)]
+pub(crate) struct Lookup {
+    io: Arc<Io>,
+    paced: Paced,
+    /// The decisions of providers that were logged, each once.
+    told: Arc<Mutex<BTreeSet<String>>>,
+    /// The port for addresses without one: this agent's own gossip port, as in Consul.
+    default_port: u16,
+}
+
+/// One parsed entry of `retry_join` or `start_join`.
+#[derive(Debug, Clone)]
+pub(crate) enum Source {
+    /// An address or a DNS name.
+    Address(Address),
+    /// A `provider=...` string.
+    Query(Box<Query>),
+}
+
+/// The answer of a source.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Listed {
+    /// The addresses, sorted and once each.
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// Whether every part could be read.
+    pub(crate) is_complete: bool,
+    /// Parts that could not be read.
+    pub(crate) gaps: Vec<Gap>,
+    /// How long the answer stays valid, if the source says so.
+    pub(crate) fresh_for: Option<Duration>,
+    /// The answer before names were resolved.
+    pub(crate) text: Text,
+    /// Why there is no address, if there is none.
+    pub(crate) why_empty: Option<String>,
+}
+
+/// A failed lookup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Unresolved {
+    /// The error and its causes, on one line.
+    pub(crate) reason: String,
+    /// The kind of error.
+    pub(crate) kind: Kind,
+    /// Whether and when to ask again.
+    pub(crate) retry: Retry,
+    /// The name servers answered that the name does not exist, which may change at any moment.
+    pub(crate) is_absent: bool,
+}
+
+impl std::fmt::Display for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Address(address) => address.fmt(f),
+            Self::Query(query) => query.fmt(f),
+        }
+    }
+}
+
+impl Source {
+    /// How expensive it is to ask this source.
+    pub(crate) fn cost(&self) -> Cost {
+        match self {
+            Self::Address(_) => Cost::Light,
+            Self::Query(query) => match quorate_providers::cost(query) {
+                quorate_providers::Cost::Nothing | quorate_providers::Cost::Names => Cost::Light,
+                _ => Cost::Call,
+            },
+        }
+    }
+
+    /// The query, if its answer depends on files of this machine.
+    pub(crate) fn of_files(&self) -> Option<&Query> {
+        match self {
+            Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
+            Self::Query(_) | Self::Address(_) => None,
+        }
+    }
+}
+
+impl Lookup {
+    /// Asks through `io`.
+    pub(crate) fn new(io: Io, default_port: u16) -> Self {
+        Self {
+            io: Arc::new(io),
+            paced: Paced::default(),
+            told: Arc::default(),
+            default_port,
+        }
+    }
+
+    /// Logs what a provider decided by itself, so that an operator can see and copy it.
+    fn tell(&self, query: &Query, answer: &Answer) {
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        for step in &answer.steps {
+            if told.insert(step.clone()) {
+                tracing::info!(target: "agent", source = %query, step = %step, "join source chose its own settings");
+            }
+        }
+    }
+
+    /// Asks a source once. `agents` is the number of agents that share the quota of its API. A
+    /// source that may not be asked again yet returns its last answer.
+    pub(crate) async fn source(
+        &self,
+        source: &Source,
+        agents: usize,
+    ) -> Result<Listed, Unresolved> {
+        match source {
+            Source::Address(address) => self.address(address).await,
+            Source::Query(query) => {
+                let outcome = if let Some(outcome) = self.paced.recall(query) {
+                    outcome
+                } else {
+                    let outcome = quorate_providers::resolve(query, &self.io).await;
+                    if let Ok(answer) = &outcome {
+                        self.tell(query, answer);
+                    }
+                    self.paced.keep(query, agents, outcome)
+                };
+                let answer = outcome.map_err(|error| explain(&error))?;
+                self.contacts(answer).await
+            }
+        }
+    }
+
+    /// Allows sources that refused the credentials to be asked again at once.
+    pub(crate) fn forget_refusals(&self) {
+        self.paced.forget_refusals();
+    }
+
+    /// The answer of a query without resolving names; `None` after an error.
+    pub(crate) async fn text(&self, query: &Query) -> Option<Text> {
+        let answer = quorate_providers::resolve(query, &self.io).await.ok()?;
+        Some(text(&answer))
+    }
+
+    /// All addresses behind one configured address.
+    pub(crate) async fn address(&self, address: &Address) -> Result<Listed, Unresolved> {
+        let port = address.port().unwrap_or(self.default_port);
+        if let Some(addr) = address.to_socket_addr(port) {
+            return Ok(Listed {
+                addresses: vec![addr],
+                is_complete: true,
+                ..Listed::default()
+            });
+        }
+        let answer = quorate_providers::lookup(address.host(), &self.io)
+            .await
+            .map_err(|error| explain(&error))?;
+        let with_port = |contact: Contact| Contact {
+            port: Some(port),
+            ..contact
+        };
+        let contacts = answer.contacts.into_iter().map(with_port).collect();
+        self.contacts(Answer { contacts, ..answer }).await
+    }
+
+    /// The addresses of a name among the contacts, or why they are unknown.
+    async fn name(&self, name: String, port: u16) -> (u16, Result<Answer, Gap>) {
+        let lookup = timeout(NAME_DEADLINE, quorate_providers::lookup(&name, &self.io));
+        let found = match lookup.await {
+            Ok(found) => found.map_err(|error| missing(&name, &error)),
+            Err(_) => Err(Gap {
+                part: name,
+                kind: Kind::Timeout.as_str().to_owned(),
+                error: format!(
+                    "no name server answered within {} s",
+                    NAME_DEADLINE.as_secs()
+                ),
+            }),
+        };
+        (port, found)
+    }
+
+    /// Resolves the names among the contacts. A name that cannot be resolved becomes a gap.
+    async fn contacts(&self, answer: Answer) -> Result<Listed, Unresolved> {
+        let text = text(&answer);
+        let why_empty = answer.why_empty();
+        let mut is_complete = answer.is_complete();
+        let mut gaps: Vec<Gap> = answer
+            .gaps
+            .iter()
+            .map(|gap| missing(&gap.part, &gap.error))
+            .collect();
+        let mut fresh_for = answer.fresh_for;
+        let mut addresses = BTreeSet::new();
+        let mut names = Vec::new();
+        for contact in answer.contacts {
+            let port = contact.port.unwrap_or(self.default_port);
+            match contact.host {
+                Host::Ip(ip) => {
+                    addresses.insert(SocketAddr::new(ip, port));
+                }
+                Host::Name(name) => names.push(self.name(name, port)),
+            }
+        }
+        let mut found = stream::iter(names).buffer_unordered(NAMES_AT_ONCE);
+        while let Some((port, found)) = found.next().await {
+            let found = match found {
+                Ok(found) => found,
+                Err(gap) => {
+                    is_complete = false;
+                    gaps.push(gap);
+                    continue;
+                }
+            };
+            is_complete &= found.is_complete();
+            fresh_for = fresh_for.into_iter().chain(found.fresh_for).min();
+            addresses.extend(ips(&found).map(|ip| SocketAddr::new(ip, port)));
+        }
+        Ok(Listed {
+            addresses: addresses.into_iter().collect(),
+            is_complete,
+            gaps,
+            fresh_for,
+            text,
+            why_empty,
+        })
+    }
+}
+
+fn missing(part: &str, error: &ResolveError) -> Gap {
+    Gap {
+        part: part.to_owned(),
+        kind: error.kind().as_str().to_owned(),
+        error: chain(error),
+    }
+}
+
+fn text(answer: &Answer) -> Text {
+    let contacts = answer.contacts.iter();
+    contacts
+        .map(|contact| (contact.host.clone(), contact.port))
+        .collect()
+}
+
+fn ips(answer: &Answer) -> impl Iterator<Item = IpAddr> {
+    answer
+        .contacts
+        .iter()
+        .filter_map(|contact| match contact.host {
+            Host::Ip(ip) => Some(ip),
+            Host::Name(_) => None,
+        })
+}
+
+fn explain(error: &ResolveError) -> Unresolved {
+    let source = error.source().and_then(|s| s.downcast_ref::<DnsError>());
+    let is_absent = source
+        .is_some_and(|error| matches!(error, DnsError::NoName { .. } | DnsError::NoAddress { .. }));
+    Unresolved {
+        is_absent,
+        retry: error.retry(),
+        kind: error.kind(),
+        reason: chain(error),
+    }
+}
+
+/// An error and its causes on one line.
+pub(crate) fn chain(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        text.push_str(": ");
+        text.push_str(&error.to_string());
+        cause = error.source();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use quorate_providers::{
+        Environment, FakeDns, FakeFiles, Http, HttpError, Question, Record, RecordData, RecordKind,
+        Reply, Request,
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_family_of_addresses_that_is_unknown_leaves_the_list_incomplete() {
+        let question = |kind| Question {
+            name: "half.test".to_owned(),
+            kind,
+            server: None,
+        };
+        let record = Record {
+            ttl: Duration::from_secs(5),
+            data: RecordData::Address([192, 0, 2, 1].into()),
+        };
+        let dns = FakeDns::default()
+            .with("whole.test", [[192, 0, 2, 2].into()])
+            .with_records(question(RecordKind::A), vec![record])
+            .with_failure(question(RecordKind::Aaaa));
+        let files = FakeFiles::default().with("/list", "half.test\nwhole.test\n");
+        let io = Io::new(Environment::fixed([]), dns).with_files(files);
+        let lookup = Lookup::new(io, 8301);
+        let file = Query::parse("provider=file path=/list").unwrap();
+        for (source, count, is_complete) in [
+            (Source::Address("half.test".parse().unwrap()), 1, false),
+            (Source::Address("whole.test".parse().unwrap()), 1, true),
+            (Source::Query(Box::new(file)), 2, false),
+        ] {
+            let listed = lookup.source(&source, 1).await.unwrap();
+            let found = (listed.addresses.len(), listed.is_complete);
+            assert_eq!(found, (count, is_complete), "{source}");
+        }
+    }
+
+    /// An API that refuses all credentials, and counts the calls.
+    #[derive(Debug, Clone, Default)]
+    struct Refusing(Arc<Mutex<usize>>);
+
+    impl Http for Refusing {
+        fn send(
+            &self,
+            _request: Request,
+        ) -> quorate_providers::BoxFuture<'_, Result<Reply, HttpError>> {
+            *self.0.lock().unwrap() += 1;
+            let reply = Reply {
+                status: 401,
+                headers: reqwest::header::HeaderMap::new(),
+                body: b"{}".to_vec(),
+            };
+            Box::pin(std::future::ready(Ok(reply)))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_api_that_locks_out_wrong_logins_is_left_alone_until_an_operator_asks() {
+        let api = Refusing::default();
+        let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(api.clone());
+        let lookup = Lookup::new(io, 8301);
+        let query = "provider=hetzner role=robot name=* robot_user=u robot_password=p";
+        let source = Source::Query(Box::new(Query::parse(query).unwrap()));
+        let calls = || *api.0.lock().unwrap();
+        for _attempt in 0..5 {
+            let error = lookup.source(&source, 3).await.unwrap_err();
+            assert_eq!(error.kind, Kind::Credentials);
+            assert!(matches!(error.retry, Retry::After(_)), "{error:?}");
+        }
+        assert_eq!(calls(), 1);
+        lookup.forget_refusals();
+        drop(lookup.source(&source, 3).await);
+        assert_eq!(calls(), 2);
+        tokio::time::advance(Duration::from_mins(15)).await;
+        drop(lookup.source(&source, 3).await);
+        assert_eq!(calls(), 3);
+    }
+}

@@ -1,0 +1,166 @@
+//! Limits how often the API of a cloud is asked, and returns the last answer in between.
+//!
+//! An agent looks for others for many reasons: a pause ends, the leader is lost, or a silent
+//! address starts to answer. Known addresses can be joined at any rate, but the quota of an API is
+//! shared by all agents and by other programs. So each provider states how often it may be asked.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use quorate_providers::{Answer, Kind, Query, ResolveError, Retry};
+use tokio::time::Instant;
+
+/// The number of agents for which a provider's interval is chosen.
+const AGENTS: usize = 3;
+
+/// The result of a lookup.
+type Outcome = Result<Answer, ResolveError>;
+
+/// The last results of queries that may not be asked again yet. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Paced {
+    kept: Arc<Mutex<Vec<Kept>>>,
+}
+
+#[derive(Debug)]
+struct Kept {
+    query: Query,
+    outcome: Outcome,
+    until: Instant,
+}
+
+impl Paced {
+    /// The last result, if the query may not be asked again yet. An error then says how long that
+    /// lasts.
+    pub(crate) fn recall(&self, query: &Query) -> Option<Outcome> {
+        let now = Instant::now();
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.retain(|one| one.until > now);
+        let one = kept.iter().find(|one| one.query == *query)?;
+        let left = one.until.saturating_duration_since(now);
+        Some(one.outcome.clone().map_err(|error| error.with_pause(left)))
+    }
+
+    /// Stores a result and returns it. An error then says when the query may be asked again.
+    pub(crate) fn keep(&self, query: &Query, agents: usize, outcome: Outcome) -> Outcome {
+        let pause = pause(query, agents, &outcome);
+        if pause.is_zero() {
+            return outcome;
+        }
+        let outcome = outcome.map_err(|error| error.with_pause(pause));
+        let one = Kept {
+            query: query.clone(),
+            outcome: outcome.clone(),
+            until: Instant::now() + pause,
+        };
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.retain(|known| known.query != *query);
+        kept.push(one);
+        outcome
+    }
+
+    /// Allows queries whose credentials were refused to be asked again: an operator may have
+    /// corrected them.
+    pub(crate) fn forget_refusals(&self) {
+        let is_refusal = |one: &Kept| {
+            let kind = one.outcome.as_ref().map_err(ResolveError::kind);
+            matches!(kind, Err(Kind::Credentials | Kind::Denied))
+        };
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.retain(|one| !is_refusal(one));
+    }
+}
+
+/// The least time until the next call: the provider's interval in proportion to the agents that
+/// share the quota, or the pause that the API asked for.
+fn pause(query: &Query, agents: usize, outcome: &Outcome) -> Duration {
+    let times = u32::try_from(agents.div_ceil(AGENTS)).unwrap_or(u32::MAX);
+    let own = quorate_providers::pace(query).interval;
+    let own = own.saturating_mul(times.max(1));
+    let errors: Vec<&ResolveError> = match outcome {
+        Ok(answer) => answer.gaps.iter().map(|gap| &gap.error).collect(),
+        Err(error) => vec![error],
+    };
+    let asked = errors.into_iter().filter_map(|error| match error.retry() {
+        Retry::After(asked) => Some(asked),
+        Retry::Never | Retry::Backoff => None,
+    });
+    asked.fold(own, Duration::max)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_providers::Gap;
+
+    use super::*;
+
+    const ROBOT: &str = "provider=hetzner role=robot robot_user=u robot_password=p name=*";
+    const CLOUD: &str = "provider=hetzner api_token=t";
+
+    fn query(text: &str) -> Query {
+        Query::parse(text).unwrap()
+    }
+
+    fn error(kind: Kind) -> ResolveError {
+        ResolveError::new(kind, "hetzner", "list")
+    }
+
+    /// For how many seconds a result is returned.
+    async fn counts_for(text: &str, agents: usize, outcome: Outcome) -> u64 {
+        let (paced, query) = (Paced::default(), query(text));
+        let begun = Instant::now();
+        drop(paced.keep(&query, agents, outcome));
+        while paced.recall(&query).is_some() {
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        begun.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_counts_for_longer_the_more_agents_share_the_quota() {
+        for (text, agents, seconds) in [
+            (ROBOT, 0, 60),
+            (ROBOT, 3, 60),
+            (ROBOT, 4, 120),
+            (ROBOT, 20, 420),
+            (CLOUD, 20, 0),
+        ] {
+            let found = counts_for(text, agents, Ok(Answer::default())).await;
+            assert_eq!(found, seconds, "{text} {agents}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_that_a_vendor_asks_for_outlasts_whoever_wants_to_look_again() {
+        let throttled = error(Kind::Throttled).with_pause(Duration::from_mins(20));
+        assert_eq!(counts_for(CLOUD, 3, Err(throttled.clone())).await, 1_200);
+        let gap = Gap {
+            part: "region b".to_owned(),
+            error: throttled.clone(),
+        };
+        let partial = Answer {
+            gaps: vec![gap],
+            ..Answer::default()
+        };
+        assert_eq!(counts_for(CLOUD, 3, Ok(partial)).await, 1_200);
+        assert_eq!(counts_for(CLOUD, 3, Err(error(Kind::Timeout))).await, 0);
+        let (paced, query) = (Paced::default(), query(CLOUD));
+        drop(paced.keep(&query, 3, Err(throttled)));
+        tokio::time::advance(Duration::from_mins(5)).await;
+        let again = paced.recall(&query).unwrap().unwrap_err();
+        assert_eq!(again.retry(), Retry::After(Duration::from_mins(15)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refused_credentials_are_tried_again_once_an_operator_asks() {
+        let (paced, robot, cloud) = (Paced::default(), query(ROBOT), query(CLOUD));
+        let pause = Duration::from_mins(15);
+        let refused = Err(error(Kind::Credentials).with_pause(pause));
+        let throttled = Err(error(Kind::Throttled).with_pause(pause));
+        drop(paced.keep(&robot, 1, refused));
+        drop(paced.keep(&cloud, 1, throttled));
+        paced.forget_refusals();
+        assert!(paced.recall(&robot).is_none());
+        assert!(paced.recall(&cloud).is_some());
+    }
+}

@@ -1,0 +1,296 @@
+//! Carries out what the join engine asks for, and reports the results to it.
+//!
+//! It decides nothing: [`join::Engine`](crate::join::Engine) does. It adds input and output, the
+//! random part of each pause, and the log.
+
+mod facts;
+mod files;
+mod log;
+pub(crate) mod lookup;
+mod memory;
+mod pause;
+mod remember;
+mod sources;
+mod status;
+#[cfg(test)]
+mod tests;
+mod work;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval};
+use tracing::{error, warn};
+
+use crate::agent::End;
+use crate::agent::membership::cluster_id::Membership;
+use crate::agent::membership::evidence::Evidence;
+use crate::agent::running::Parts;
+use crate::agent::why::Word;
+use crate::config::Config;
+use crate::datadir::DataDir;
+use crate::gossip::Gossip;
+use crate::host::Host;
+use crate::join::{Action, Engine, Event, Notice, Outcome, Policy, SourceId};
+use crate::raft::Raft;
+use crate::types::Member;
+use crate::why::{Listing, Refused};
+use lookup::{Lookup, Text};
+
+use files::Files;
+use memory::Memory;
+pub(crate) use sources::{Entry, Sources};
+use status::Seen;
+pub(crate) use status::Sight;
+
+/// How often facts that report no event are checked.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// The result of a task, with details for people.
+struct Done {
+    event: Event,
+    detail: Option<(SourceId, Detail)>,
+}
+
+/// Details about a source after a task; `None` keeps what was known.
+#[derive(Default)]
+struct Detail {
+    /// The complete error.
+    error: Option<String>,
+    /// Addresses that answered and refused the join.
+    refused: Option<Vec<Refused>>,
+    /// The part of a successful answer that is shown.
+    listing: Option<Listing>,
+    /// The source's own text, before names were resolved.
+    text: Option<Text>,
+    /// Addresses that accepted no connection.
+    silent: Option<Vec<SocketAddr>>,
+}
+
+/// Joins other agents, and looks for them again whenever needed, until the agent stops.
+pub(crate) struct JoinDriver {
+    engine: Engine,
+    sources: Sources,
+    lookup: Lookup,
+    gossip: Gossip,
+    raft: Option<Raft>,
+    membership: Arc<Membership>,
+    dir: DataDir,
+    host: Arc<dyn Host>,
+    evidence: watch::Sender<Evidence>,
+    end: mpsc::Sender<End>,
+    work: FuturesUnordered<BoxFuture<'static, Done>>,
+    files: Files,
+    settings: watch::Receiver<Arc<Config>>,
+    told: watch::Receiver<Word>,
+    seen: Seen,
+    sights: watch::Sender<Vec<Sight>>,
+    /// Sources whose first success was logged.
+    joined: BTreeSet<SourceId>,
+    /// Since when there has been no known leader.
+    leaderless: Option<Instant>,
+    was_alone: bool,
+    servers_before: usize,
+    memory: Memory,
+}
+
+/// Timeouts and intervals of the join engine for this agent.
+fn policy(config: &Config, is_server: bool, is_blank: bool) -> Policy {
+    let retry_max = config.retry_max.and_then(NonZeroU32::new);
+    if is_server && !is_blank {
+        return Policy::of_member(config.retry_interval, retry_max);
+    }
+    let is_one_of_some = config.bootstrap_expect.is_some_and(|expect| expect > 1);
+    Policy::configured(config.retry_interval, retry_max).founding(is_blank && is_one_of_some)
+}
+
+impl JoinDriver {
+    pub(crate) fn new(
+        parts: &Parts,
+        sources: Sources,
+        evidence: watch::Sender<Evidence>,
+        sights: watch::Sender<Vec<Sight>>,
+    ) -> Self {
+        let is_blank = parts.membership.cluster().is_none();
+        let policy = policy(&parts.config, parts.raft.is_some(), is_blank);
+        Self {
+            engine: Engine::new(policy, sources.manners()),
+            memory: Memory::default(),
+            files: Files::new(&parts.lookup, sources.of_files()),
+            settings: parts.settings.watch(),
+            told: parts.told.clone(),
+            sources,
+            lookup: parts.lookup.clone(),
+            gossip: parts.gossip.clone(),
+            raft: parts.raft.clone(),
+            membership: Arc::clone(&parts.membership),
+            dir: parts.dir.clone(),
+            host: Arc::clone(&parts.host),
+            evidence,
+            end: parts.end.clone(),
+            work: FuturesUnordered::new(),
+            seen: Seen::default(),
+            sights,
+            joined: BTreeSet::new(),
+            leaderless: Some(Instant::now()),
+            was_alone: true,
+            servers_before: 0,
+        }
+    }
+
+    /// Runs until the agent stops.
+    pub(crate) async fn run(mut self) {
+        let mut members = self.gossip.watch();
+        let mut look = interval(LOOK_EVERY);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        log::start(&self.sources);
+        self.handle(Event::Started);
+        loop {
+            tokio::select! {
+                Some(done) = self.work.next() => {
+                    self.note(done.detail);
+                    self.handle(done.event);
+                }
+                Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
+                // After a reload the sources are asked again, so that the operator sees the effect.
+                Ok(()) = self.settings.changed() => {
+                    self.lookup.forget_refusals();
+                    self.handle(Event::Asked);
+                }
+                changed = members.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    let list = Arc::clone(&members.borrow_and_update());
+                    self.look_at_members(&list);
+                    self.remember(&list).await;
+                }
+                _ = look.tick() => {
+                    self.look_at_leader();
+                    if self.memory.is_overdue() {
+                        let list = Arc::clone(&members.borrow());
+                        self.remember(&list).await;
+                    }
+                }
+            }
+        }
+    }
+
+    fn note(&mut self, detail: Option<(SourceId, Detail)>) {
+        if let Some((source, mut detail)) = detail {
+            if let Some(text) = detail.text.take() {
+                self.files.note(source, text);
+            }
+            self.seen.note(source, detail);
+        }
+    }
+
+    fn handle(&mut self, event: Event) {
+        let (engine, actions) = self.engine.clone().handle(event);
+        self.engine = engine;
+        self.publish_evidence();
+        for action in actions {
+            match action {
+                Action::Resolve { source, token } => {
+                    self.seen.begins(source);
+                    let entry = self.without_leavers(self.sources.entry(source).cloned());
+                    let agents = self.gossip.members().len();
+                    let lookup = self.lookup.clone();
+                    let resolve = work::resolve(entry, lookup, agents, self.own(), token);
+                    self.work.push(Box::pin(resolve));
+                }
+                Action::Join {
+                    source,
+                    token,
+                    addresses,
+                    spare_members,
+                } => {
+                    let spared = if spare_members {
+                        self.alive()
+                    } else {
+                        BTreeSet::new()
+                    };
+                    let join = work::join(self.gossip.clone(), source, token, addresses, spared);
+                    self.work.push(Box::pin(join));
+                }
+                Action::Sleep { token, window } => {
+                    let pause = work::draw(window);
+                    self.seen.sleeps(token.source(), pause);
+                    let silent = self.seen.silent(token.source());
+                    let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.host));
+                    self.work.push(Box::pin(sleep));
+                }
+                Action::Notice(notice) => self.report(notice),
+                Action::GiveUp(outcome) => self.give_up(outcome),
+            }
+        }
+        self.publish_sights();
+    }
+
+    fn give_up(&self, outcome: Outcome) {
+        let why = match outcome {
+            Outcome::Told => return,
+            Outcome::Exhausted => "agent: max join LAN retry exhausted, exiting".to_owned(),
+            Outcome::OnceFailed { source, reason } => {
+                format!("{}: {}", self.sources.name(source), reason.prose())
+            }
+        };
+        error!(target: "agent", error = %why, "join failed");
+        let _already_ending = self.end.try_send(End::Failed(why));
+    }
+
+    fn publish_evidence(&self) {
+        let now = self.sources.evidence(&self.engine);
+        self.evidence.send_if_modified(|before| {
+            let is_news = *before != now;
+            if is_news {
+                *before = now;
+            }
+            is_news
+        });
+    }
+
+    fn publish_sights(&self) {
+        let now = self.seen.sights(&self.sources, &self.engine);
+        self.sights.send_if_modified(|before| {
+            let is_news = *before != now;
+            if is_news {
+                *before = now;
+            }
+            is_news
+        });
+    }
+
+    /// Writes the members' addresses for the next start, when it is time.
+    async fn remember(&mut self, members: &[Member]) {
+        let own = self.gossip.own().node_id;
+        let Some(list) = self.memory.due(members, own) else {
+            return;
+        };
+        match self.dir.work(move |dir| dir.store_peers(&list)).await {
+            Ok(()) => self.memory.is_stored(),
+            Err(error) => {
+                warn!(target: "agent", error = %crate::agent::chain(&error),
+                    "cannot store the members' addresses for the next start");
+            }
+        }
+    }
+
+    fn report(&mut self, notice: Notice) {
+        let is_news = match notice {
+            Notice::Joined { source, .. } => self.joined.insert(source),
+            _ => true,
+        };
+        self.seen.notice(notice);
+        if is_news {
+            log::notice(&self.sources, &self.seen, notice);
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The join sources of an agent, in the order in which the engine numbers them.
+
+use std::net::SocketAddr;
+
+use quorate_providers::Query;
+
+use super::Sight;
+use super::lookup::Source;
+use crate::agent::AgentError;
+use crate::agent::membership::evidence::Evidence;
+use crate::config::Config;
+use crate::datadir::Home;
+use crate::join::{self, Cost, Engine, Kind, Manner, SourceId};
+use crate::types::Address;
+
+/// A source.
+#[derive(Debug, Clone)]
+pub(crate) enum Entry {
+    /// Addresses of members from the last run.
+    Remembered(Vec<SocketAddr>),
+    /// One value of `retry_join` or `start_join`, which mean the same.
+    Retry(Source),
+}
+
+/// All sources of an agent.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Sources {
+    entries: Vec<Entry>,
+}
+
+impl Sources {
+    /// Parses the configured sources, without asking any of them.
+    ///
+    /// # Errors
+    /// The first entry that cannot be parsed.
+    pub(crate) fn parse(config: &Config) -> Result<Self, AgentError> {
+        let retry = config.retry_join.iter().map(|text| ("retry_join", text));
+        let start = config.start_join.iter().map(|text| ("start_join", text));
+        let entry = |(setting, text): (_, &str)| parse(setting, text).map(Entry::Retry);
+        let entries = retry.chain(start).map(entry).collect::<Result<_, _>>()?;
+        Ok(Self { entries })
+    }
+
+    /// Adds the addresses of the last run, which are tried first.
+    pub(crate) fn with_remembered(mut self, homes: Vec<Home>) -> Self {
+        if !homes.is_empty() {
+            let peers = homes.into_iter().map(|(_, addr)| addr);
+            self.entries.insert(0, Entry::Remembered(peers.collect()));
+        }
+        self
+    }
+
+    /// The evidence before any source was asked: each of them may still list a server.
+    pub(crate) fn untold(&self) -> Evidence {
+        let configured = self
+            .entries
+            .iter()
+            .filter(|e| !matches!(e, Entry::Remembered(_)));
+        Evidence {
+            open_sources: configured.map(ToString::to_string).collect(),
+            ..Evidence::default()
+        }
+    }
+
+    /// The state of the sources before any of them was asked.
+    pub(crate) fn unasked(&self) -> Vec<Sight> {
+        self.entries
+            .iter()
+            .map(|entry| Sight::unasked(entry.to_string()))
+            .collect()
+    }
+
+    pub(super) fn manners(&self) -> impl Iterator<Item = Manner> {
+        self.entries.iter().map(|entry| match entry {
+            Entry::Remembered(_) => Manner {
+                kind: Kind::Retry,
+                cost: Cost::Light,
+            },
+            Entry::Retry(source) => Manner {
+                kind: Kind::Retry,
+                cost: source.cost(),
+            },
+        })
+    }
+
+    /// The configured sources whose answers depend on files of this machine.
+    pub(super) fn of_files(&self) -> impl Iterator<Item = (SourceId, Query)> {
+        let numbered = (0..=u16::MAX).map(SourceId).zip(&self.entries);
+        numbered.filter_map(|(id, entry)| match entry {
+            Entry::Retry(source) => Some((id, source.of_files()?.clone())),
+            Entry::Remembered(_) => None,
+        })
+    }
+
+    pub(super) fn entry(&self, id: SourceId) -> Option<&Entry> {
+        self.entries.get(usize::from(id.0))
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// The name of a source in the log: the configured text, with secrets masked.
+    pub(super) fn name(&self, id: SourceId) -> String {
+        self.entry(id).map(ToString::to_string).unwrap_or_default()
+    }
+
+    /// What the configured sources have listed so far. Addresses of the last run are left out: an
+    /// agent that was in a cluster has its id on disk, and the old neighbours of a blank server may
+    /// be gone.
+    pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
+        let mut evidence = Evidence {
+            is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
+            ..Evidence::default()
+        };
+        for shown in engine.evidence() {
+            if matches!(self.entry(shown.source), None | Some(Entry::Remembered(_))) {
+                continue;
+            }
+            evidence
+                .listed
+                .extend(shown.listed.iter().filter_map(socket_addr));
+            evidence
+                .reached
+                .extend(shown.reached.iter().filter_map(socket_addr));
+            if !shown.is_complete {
+                evidence.open_sources.insert(self.name(shown.source));
+            }
+        }
+        evidence
+    }
+}
+
+/// The engine got these addresses from the driver, always with a port.
+pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
+    address.to_socket_addr(address.port()?)
+}
+
+impl std::fmt::Display for Entry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Remembered(_) => f.write_str("members of the last life"),
+            Self::Retry(source) => source.fmt(f),
+        }
+    }
+}
+
+/// Parses one value. As in Consul, everything that contains `provider=` is a query.
+fn parse(setting: &'static str, entry: &str) -> Result<Source, AgentError> {
+    let fail = |reason: String| AgentError::Source {
+        setting,
+        entry: quorate_providers::redact(entry),
+        reason,
+    };
+    if entry.contains("provider=") {
+        let query = Query::parse(entry).map_err(|error| fail(error.to_string()))?;
+        return Ok(Source::Query(Box::new(query)));
+    }
+    let address: Address = entry.parse().map_err(|error| fail(format!("{error}")))?;
+    Ok(Source::Address(address))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::join::{Event, Found, Policy};
+    use crate::types::NodeId;
+
+    const API: &str = "provider=digitalocean region=nyc1 tag_name=a api_token=t";
+
+    fn source(entry: &str) -> Source {
+        parse("retry_join", entry).unwrap()
+    }
+
+    fn costs(sources: &Sources) -> Vec<Cost> {
+        sources.manners().map(|manner| manner.cost).collect()
+    }
+
+    #[test]
+    fn the_addresses_of_the_last_life_come_first_cost_no_call_and_are_no_evidence() {
+        let configured = Sources {
+            entries: vec![Entry::Retry(source(API)), Entry::Retry(source("192.0.2.9"))],
+        };
+        let home = (NodeId::new(1), SocketAddr::from(([192, 0, 2, 1], 8301)));
+        let sources = configured.with_remembered(vec![home]);
+        assert!(
+            matches!(sources.entry(SourceId(0)), Some(Entry::Remembered(peers)) if *peers == [home.1])
+        );
+        assert_eq!(costs(&sources), [Cost::Light, Cost::Call, Cost::Light]);
+        let (engine, actions) =
+            Engine::new(Policy::default(), sources.manners()).handle(Event::Started);
+        let engine = actions
+            .into_iter()
+            .fold(engine, |engine, action| match action {
+                join::Action::Resolve { token, .. } => {
+                    let found = Found {
+                        addresses: vec![Address::from(home.1)],
+                        has_own: false,
+                        complete: token.source() == Some(SourceId(0)),
+                        fresh_for: None,
+                    };
+                    let answer = Ok(found);
+                    engine.handle(Event::Resolved { token, answer }).0
+                }
+                other => panic!("{other:?}"),
+            });
+        let evidence = sources.evidence(&engine);
+        assert_eq!(
+            evidence.open_sources.len(),
+            2,
+            "the configured ones have gaps"
+        );
+        let alone = Sources::default().with_remembered(vec![home]);
+        assert!(alone.evidence(&engine).listed.is_empty());
+        assert!(alone.untold().open_sources.is_empty());
+    }
+}

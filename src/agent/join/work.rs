@@ -1,0 +1,325 @@
+//! The three kinds of tasks that the engine asks for. Each ends in an event.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_providers::{Kind, Retry as LookupRetry};
+use rand::RngExt as _;
+
+use super::lookup::{Listed, Lookup, Unresolved, chain};
+use super::sources::socket_addr;
+use super::status::is_refusal;
+use super::{Detail, Done, Entry};
+use crate::agent::running::failures;
+use crate::gossip::{Gossip, GossipError, JoinReport};
+use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
+use crate::types::Address;
+use crate::why::{Listing, Refused};
+
+/// Time limit of one lookup with all its pages.
+const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
+
+/// How many addresses of an answer are shown, beside their number. Chosen: enough to recognise
+/// them.
+const ADDRESSES_SHOWN: usize = 50;
+/// How many gaps of an answer are shown. Chosen: they usually have the same cause.
+const GAPS_SHOWN: usize = 8;
+
+/// Asks a source for its addresses. `agents` is the number of agents that share the quota of its
+/// API.
+pub(super) async fn resolve(
+    entry: Option<Entry>,
+    lookup: Lookup,
+    agents: usize,
+    own: BTreeSet<SocketAddr>,
+    token: Token,
+) -> Done {
+    let listed = tokio::time::timeout(RESOLVE_DEADLINE, list(entry, &lookup, agents)).await;
+    let listed = listed.unwrap_or_else(|_elapsed| {
+        let reason = format!("no answer within {} s", RESOLVE_DEADLINE.as_secs());
+        Err(Unresolved {
+            reason,
+            kind: Kind::Timeout,
+            retry: LookupRetry::Backoff,
+            is_absent: false,
+        })
+    });
+    match listed {
+        Ok(listed) => {
+            let others = listed.addresses.iter().filter(|addr| !own.contains(addr));
+            let found = Found {
+                addresses: others.copied().map(Address::from).collect(),
+                has_own: listed.addresses.iter().any(|addr| own.contains(addr)),
+                complete: listed.is_complete,
+                fresh_for: listed.fresh_for,
+            };
+            let detail = Detail {
+                listing: Some(listing(&listed)),
+                error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
+                text: Some(listed.text),
+                ..Detail::default()
+            };
+            Done {
+                event: Event::Resolved {
+                    token,
+                    answer: Ok(found),
+                },
+                detail: token.source().map(|source| (source, detail)),
+            }
+        }
+        Err(unresolved) => {
+            let detail = Detail {
+                error: Some(unresolved.reason.clone()),
+                refused: Some(Vec::new()),
+                silent: Some(Vec::new()),
+                ..Detail::default()
+            };
+            let detail = token.source().map(|source| (source, detail));
+            let answer = Err(failure(&unresolved));
+            Done {
+                event: Event::Resolved { token, answer },
+                detail,
+            }
+        }
+    }
+}
+
+async fn list(entry: Option<Entry>, lookup: &Lookup, agents: usize) -> Result<Listed, Unresolved> {
+    match entry {
+        Some(Entry::Remembered(peers)) => Ok(Listed {
+            addresses: peers,
+            is_complete: true,
+            ..Listed::default()
+        }),
+        Some(Entry::Retry(source)) => lookup.source(&source, agents).await,
+        None => Ok(Listed {
+            is_complete: true,
+            ..Listed::default()
+        }),
+    }
+}
+
+/// The part of an answer that is shown.
+fn listing(listed: &Listed) -> Listing {
+    let shown = listed.addresses.iter().take(ADDRESSES_SHOWN);
+    Listing {
+        count: listed.addresses.len(),
+        is_complete: listed.is_complete,
+        gaps: listed.gaps.iter().take(GAPS_SHOWN).cloned().collect(),
+        addresses: shown.map(ToString::to_string).collect(),
+        ago: Duration::ZERO,
+    }
+}
+
+fn failure(unresolved: &Unresolved) -> Failure {
+    let reason = match unresolved.kind {
+        Kind::Query => Reason::Misconfigured,
+        Kind::Credentials | Kind::Denied => Reason::Credentials,
+        Kind::Throttled => Reason::Throttled,
+        Kind::Timeout => Reason::DiscoveryTimeout,
+        _ => Reason::DiscoveryFailed,
+    };
+    let retry = match unresolved.retry {
+        LookupRetry::Never => Retry::Never,
+        LookupRetry::Backoff if unresolved.is_absent => Retry::Soon,
+        LookupRetry::Backoff => Retry::Backoff,
+        LookupRetry::After(pause) => Retry::After(pause),
+    };
+    Failure { reason, retry }
+}
+
+/// Joins every address, except the spared ones, which count as reached.
+pub(super) async fn join(
+    gossip: Gossip,
+    source: SourceId,
+    token: Token,
+    addresses: Vec<Address>,
+    spared: BTreeSet<SocketAddr>,
+) -> Done {
+    let targets = addresses.iter().filter_map(socket_addr);
+    let (spared, targets): (Vec<_>, Vec<_>) = targets.partition(|addr| spared.contains(addr));
+    let report = gossip.join(&targets).await;
+    let detail = Detail {
+        error: (!report.failed.is_empty()).then(|| failures(&report)),
+        refused: Some(refused(&report)),
+        silent: Some(silent(&report)),
+        ..Detail::default()
+    };
+    let event = match refusal(&report).filter(|_| spared.is_empty()) {
+        Some(reason) => {
+            let failure = Failure {
+                reason,
+                retry: Retry::Backoff,
+            };
+            Event::JoinFailed { token, failure }
+        }
+        None => Event::Joined {
+            token,
+            reached: report
+                .contacted
+                .iter()
+                .map(|(addr, _)| addr)
+                .chain(&spared)
+                .map(|addr| Address::from(*addr))
+                .collect(),
+            own: report.own.iter().copied().map(Address::from).collect(),
+        },
+    };
+    Done {
+        event,
+        detail: Some((source, detail)),
+    }
+}
+
+/// The addresses that answered and refused.
+fn refused(report: &JoinReport) -> Vec<Refused> {
+    let all = report.failed.iter();
+    let refused = all.filter(|(_, error)| is_refusal(reason(error)));
+    refused
+        .map(|(addr, error)| Refused {
+            address: addr.to_string(),
+            reason: reason(error),
+            error: chain(error),
+        })
+        .collect()
+}
+
+/// The addresses that accepted no connection.
+fn silent(report: &JoinReport) -> Vec<SocketAddr> {
+    let all = report.failed.iter();
+    all.filter(|(_, error)| error.is_unanswered())
+        .map(|(addr, _)| *addr)
+        .collect()
+}
+
+/// The reason of a join that failed because it was refused; of several, the most specific one.
+fn refusal(report: &JoinReport) -> Option<Reason> {
+    if !report.contacted.is_empty() || !report.own.is_empty() {
+        return None;
+    }
+    let reasons = report.failed.iter().map(|(_, error)| reason(error));
+    reasons.max_by_key(|reason| *reason != Reason::PeersUnreachable)
+}
+
+const fn reason(error: &GossipError) -> Reason {
+    match error {
+        GossipError::KeyMismatch { .. }
+        | GossipError::KeyMissing { .. }
+        | GossipError::KeyAbsentThere { .. } => Reason::KeyMismatch,
+        GossipError::Refused { conflict, .. } => conflict.kind.reason(),
+        _ => Reason::PeersUnreachable,
+    }
+}
+
+/// Draws a random duration from a window.
+pub(super) fn draw(window: Window) -> Duration {
+    if window.from < window.to {
+        rand::rng().random_range(window.from..=window.to)
+    } else {
+        window.from
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use futures_util::future::BoxFuture;
+    use quorate_providers::{Dns, Environment, FakeFiles, Found, Io, Kept, Query};
+
+    use super::super::pause::tests::token;
+    use super::*;
+    use crate::agent::join::lookup::Source;
+    use crate::join;
+
+    #[test]
+    fn a_pause_is_drawn_from_all_of_its_window_and_from_nowhere_else() {
+        let [from, to] = [300, 420].map(Duration::from_secs);
+        let drawn: Vec<Duration> = (0..1_000).map(|_| draw(Window { from, to })).collect();
+        let (least, most) = (drawn.iter().min().unwrap(), drawn.iter().max().unwrap());
+        assert!((from..=to).contains(least) && (from..=to).contains(most));
+        let tenth = Duration::from_secs(12);
+        assert!(
+            *least < from + tenth && *most > to.saturating_sub(tenth),
+            "{least:?} {most:?}"
+        );
+        assert_eq!(draw(Window { from, to: from }), from);
+    }
+
+    fn name(name: &str) -> Source {
+        Source::Address(name.parse().unwrap())
+    }
+
+    /// A resolver with two names, whose records are valid for so many seconds.
+    #[derive(Debug)]
+    struct Names;
+
+    impl Dns for Names {
+        fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Found> {
+            async move { Ok(self.addresses_kept(host).await?.0) }.boxed()
+        }
+
+        fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
+            let (last, seconds) = if host == "long.test" {
+                (1, 60)
+            } else {
+                (2, 20)
+            };
+            let kept = (
+                vec![[192, 0, 2, last].into()],
+                Some(Duration::from_secs(seconds)),
+            );
+            std::future::ready(Ok(kept)).boxed()
+        }
+    }
+
+    /// A file that lists both names.
+    fn lookup() -> Lookup {
+        let files = FakeFiles::default().with("/list", "long.test\nshort.test\n");
+        let io = Io::new(Environment::fixed([]), Names).with_files(files);
+        Lookup::new(io, 8301)
+    }
+
+    async fn found(entry: Entry) -> join::Found {
+        let own = BTreeSet::from(["192.0.2.1:8301".parse().unwrap()]);
+        let done = resolve(Some(entry), lookup(), 1, own, token()).await;
+        match done.event {
+            Event::Resolved { answer, .. } => answer.unwrap(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn an_answer_stays_true_as_long_as_its_shortest_lived_name() {
+        let file = Query::parse("provider=file path=/list").unwrap();
+        for (entry, seconds) in [
+            (Entry::Retry(name("long.test")), 60),
+            (Entry::Retry(name("short.test")), 20),
+            (Entry::Retry(Source::Query(Box::new(file))), 20),
+        ] {
+            let shown = entry.to_string();
+            let found = found(entry).await;
+            assert!(found.complete, "{shown}");
+            assert_eq!(
+                found.fresh_for,
+                Some(Duration::from_secs(seconds)),
+                "{shown}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn ones_own_address_is_taken_out_of_an_answer_and_said_to_have_been_there() {
+        let file = Query::parse("provider=file path=/list").unwrap();
+        let both = Entry::Retry(Source::Query(Box::new(file)));
+        let other = "192.0.2.2:8301".parse::<Address>().unwrap();
+        for (entry, has_own, addresses) in [
+            (both, true, vec![other.clone()]),
+            (Entry::Retry(name("long.test")), true, Vec::new()),
+            (Entry::Retry(name("short.test")), false, vec![other]),
+        ] {
+            let found = found(entry).await;
+            assert_eq!((found.has_own, found.addresses), (has_own, addresses));
+        }
+    }
+}

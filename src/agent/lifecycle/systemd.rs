@@ -1,0 +1,391 @@
+//! Messages to a service manager: systemd's notify protocol (`sd_notify(3)`).
+//!
+//! A unit of `Type=notify` counts as started once this agent's API answers. The unit's status and
+//! `/v1/status/ready` say whether the agent serves. So a machine finishes booting even if the other
+//! servers are missing. The main loop answers the watchdog, and only while the bootstrap loop runs,
+//! so systemd restarts an agent that hangs.
+
+use std::collections::VecDeque;
+use std::io;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
+use tokio::sync::Notify;
+use tokio::time::{MissedTickBehavior, interval};
+use tracing::debug;
+
+use crate::agent::why::Why;
+
+/// Pause before a message is repeated that the manager did not take. Chosen: a busy manager reads
+/// on within a second, and an agent's start is not delayed for longer.
+const SAY_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// How many messages may wait for a manager that does not read. Beyond it, the oldest are dropped.
+const OWED_MAX: usize = 32;
+/// The longest status, in bytes. systemd accepts messages of 4 KiB.
+const STATUS_BYTES_MAX: usize = 2048;
+
+/// Reads an environment variable.
+type Variables<'a> = dyn Fn(&str) -> Option<String> + 'a;
+
+/// The service manager, if there is one.
+#[derive(Debug)]
+pub(crate) struct Manager {
+    to: Option<(UnixDatagram, SocketAddr)>,
+    /// How often the watchdog is answered; `None` if it is off.
+    feed_every: Option<Duration>,
+    /// Messages that the manager has not taken yet, in order.
+    owed: Mutex<VecDeque<String>>,
+    /// Notified when a message has to wait.
+    owes: Notify,
+}
+
+impl Manager {
+    /// The manager in the environment of this process.
+    pub(crate) fn of_process() -> Self {
+        Self::named(&|name| std::env::var(name).ok(), std::process::id())
+    }
+
+    fn named(variable: &Variables<'_>, own_pid: u32) -> Self {
+        let named = variable("NOTIFY_SOCKET").filter(|name| !name.is_empty());
+        let opened = named.map(|name| {
+            let to = address(&name)?;
+            let socket = UnixDatagram::unbound()?;
+            // A manager that does not read must not block the agent.
+            socket.set_nonblocking(true)?;
+            Ok::<_, io::Error>((socket, to))
+        });
+        let to = opened.and_then(|opened| {
+            opened
+                .inspect_err(|error| debug!(target: "agent", %error, "cannot connect to the service manager"))
+                .ok()
+        });
+        let number = |name: &str| variable(name)?.parse::<u64>().ok();
+        let is_ours = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(own_pid));
+        let limit = number("WATCHDOG_USEC").filter(|limit| is_ours && *limit > 0);
+        Self {
+            to,
+            // Half of the limit, as `sd_watchdog_enabled(3)` recommends.
+            feed_every: limit.map(|limit| Duration::from_micros(limit.div_ceil(2))),
+            owed: Mutex::default(),
+            owes: Notify::new(),
+        }
+    }
+
+    /// The agent's API answers.
+    pub(crate) fn started(&self) {
+        self.tell("READY=1".to_owned());
+    }
+
+    /// Reports why the agent does not serve, or that it does, and answers the watchdog. Never
+    /// returns.
+    pub(crate) async fn attend(&self, why: Why) {
+        if self.to.is_none() {
+            return std::future::pending().await;
+        }
+        tokio::join!(
+            self.tell_all(why.clone()),
+            self.feed(&why),
+            self.say_again()
+        );
+    }
+
+    #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
+    async fn tell_all(&self, mut why: Why) {
+        why.mark();
+        loop {
+            self.tell(format!("STATUS={}", one_line(&why.report().line())));
+            why.changed().await;
+        }
+    }
+
+    async fn feed(&self, why: &Why) {
+        let Some(every) = self.feed_every else {
+            return;
+        };
+        let mut feed = interval(every);
+        feed.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            feed.tick().await;
+            if why.is_live() {
+                // The next one comes soon, so a lost one is not repeated.
+                let _taken = self.send("WATCHDOG=1");
+            }
+        }
+    }
+
+    /// Repeats messages that the manager did not take.
+    #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
+    async fn say_again(&self) {
+        loop {
+            if self.owed().is_empty() {
+                self.owes.notified().await;
+            }
+            tokio::time::sleep(SAY_AGAIN_AFTER).await;
+            self.pay(&mut self.owed());
+        }
+    }
+
+    /// A reload has started.
+    pub(crate) fn reloading(&self) {
+        let now = clock_gettime(ClockId::Monotonic);
+        let micros = i128::from(now.tv_sec) * 1_000_000 + i128::from(now.tv_nsec) / 1_000;
+        self.tell(format!("RELOADING=1\nMONOTONIC_USEC={micros}"));
+    }
+
+    /// The reload is over, with or without changes.
+    pub(crate) fn reloaded(&self) {
+        self.tell("READY=1".to_owned());
+    }
+
+    /// The agent is about to end.
+    pub(crate) fn stopping(&self, why: &str) {
+        self.tell(format!("STOPPING=1\nSTATUS={}", one_line(why)));
+    }
+
+    /// Sends a message after those that wait. If the manager does not take it, it is repeated
+    /// later.
+    fn tell(&self, words: String) {
+        if self.to.is_none() {
+            return;
+        }
+        let mut owed = self.owed();
+        // Only the newest status matters.
+        owed.retain(|old| !(old.starts_with("STATUS=") && words.starts_with("STATUS=")));
+        owed.push_back(words);
+        if owed.len() > OWED_MAX {
+            owed.pop_front();
+        }
+        self.pay(&mut owed);
+        if !owed.is_empty() {
+            self.owes.notify_one();
+        }
+    }
+
+    /// Sends waiting messages until the manager takes no more.
+    fn pay(&self, owed: &mut VecDeque<String>) {
+        while owed.front().is_some_and(|words| self.send(words)) {
+            owed.pop_front();
+        }
+    }
+
+    /// Sends a message; false if the manager is busy and may take it later.
+    fn send(&self, words: &str) -> bool {
+        let Some((socket, to)) = &self.to else {
+            return true;
+        };
+        let Err(error) = socket.send_to_addr(words.as_bytes(), to) else {
+            return true;
+        };
+        debug!(target: "agent", %error, "cannot send to the service manager");
+        error.kind() != io::ErrorKind::WouldBlock
+    }
+
+    fn owed(&self) -> MutexGuard<'_, VecDeque<String>> {
+        self.owed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The address of a socket: a path, or `@` and a name in Linux' abstract namespace.
+fn address(name: &str) -> io::Result<SocketAddr> {
+    match name.strip_prefix('@') {
+        None => SocketAddr::from_pathname(name),
+        #[cfg(target_os = "linux")]
+        Some(name) => {
+            use std::os::linux::net::SocketAddrExt as _;
+            SocketAddr::from_abstract_name(name)
+        }
+        #[cfg(not(target_os = "linux"))]
+        Some(_) => Err(io::ErrorKind::Unsupported.into()),
+    }
+}
+
+/// Shortens a status to one line.
+fn one_line(text: &str) -> String {
+    let mut line = String::new();
+    for c in text.chars() {
+        if line.len() >= STATUS_BYTES_MAX {
+            break;
+        }
+        line.push(if c.is_control() { ' ' } else { c });
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::why::Teller;
+    use crate::types::Reason;
+    use crate::why::Said;
+
+    /// A manager at a path in `dir`, and the socket that receives its messages.
+    fn manager(dir: &std::path::Path, more: &[(&str, &str)]) -> (Manager, UnixDatagram) {
+        let path = dir.join("notify");
+        let heard = UnixDatagram::bind(&path).unwrap();
+        heard.set_nonblocking(true).unwrap();
+        let variable = |name: &str| match name {
+            "NOTIFY_SOCKET" => Some(path.to_str().unwrap().to_owned()),
+            name => {
+                let found = more.iter().find(|(known, _)| *known == name);
+                found.map(|(_, value)| (*value).to_owned())
+            }
+        };
+        (Manager::named(&variable, 7), heard)
+    }
+
+    fn heard(at: &UnixDatagram) -> Vec<String> {
+        let mut all = Vec::new();
+        let mut buffer = [0; 4096];
+        while let Ok(len) = at.recv(&mut buffer) {
+            all.push(String::from_utf8(buffer[..len].to_vec()).unwrap());
+        }
+        all
+    }
+
+    fn why() -> (Why, Teller) {
+        let (_sights, seen) = tokio::sync::watch::channel(Vec::new());
+        Why::new(seen, 0)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_agent_is_started_before_it_serves_and_its_status_says_why_it_does_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let (manager, at) = manager(dir.path(), &[]);
+        let (why, teller) = why();
+        manager.started();
+        assert_eq!(heard(&at), ["READY=1"]);
+        let telling = async {
+            for reason in [Reason::NoLeader, Reason::Ready, Reason::QuorumLost] {
+                teller.tell(Said::plain(reason), false, 0);
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = telling => {}
+            () = manager.attend(why) => {}
+        }
+        manager.stopping("leaving:\nthe agent is on its way out");
+        let status = |reason: Reason| format!("STATUS={reason}: {}", reason.prose());
+        assert_eq!(
+            heard(&at),
+            [
+                status(Reason::NoLeader),
+                status(Reason::Ready),
+                status(Reason::QuorumLost),
+                "STOPPING=1\nSTATUS=leaving: the agent is on its way out".to_owned(),
+            ]
+        );
+    }
+
+    #[test]
+    fn a_reload_says_when_it_began_by_the_clock_that_systemd_compares() {
+        let dir = tempfile::tempdir().unwrap();
+        let (manager, at) = manager(dir.path(), &[]);
+        let micros = || {
+            manager.reloading();
+            let told = heard(&at).remove(0);
+            let time = told.strip_prefix("RELOADING=1\nMONOTONIC_USEC=");
+            time.unwrap().parse::<u64>().unwrap()
+        };
+        let before = micros();
+        std::thread::yield_now();
+        assert!(micros() >= before && before > 0);
+        manager.reloaded();
+        assert_eq!(heard(&at), ["READY=1"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn words_that_a_busy_manager_did_not_take_are_said_again_in_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let (manager, at) = manager(dir.path(), &[]);
+        let (why, teller) = why();
+        // Fill the queue of the socket.
+        while manager.send("STATUS=noise") {}
+        manager.started();
+        manager.reloading();
+        manager.reloaded();
+        let attending = async {
+            teller.tell(Said::plain(Reason::NoLeader), false, 0);
+            tokio::time::sleep(SAY_AGAIN_AFTER * 3).await;
+            let noise = heard(&at);
+            assert!(noise.iter().all(|words| words == "STATUS=noise"));
+            tokio::time::sleep(SAY_AGAIN_AFTER * 2).await;
+            heard(&at)
+        };
+        let told = tokio::select! {
+            told = attending => told,
+            () = manager.attend(why) => unreachable!(),
+        };
+        let kinds: Vec<&str> = told
+            .iter()
+            .map(|words| words.split('=').next().unwrap())
+            .collect();
+        assert_eq!(kinds, ["READY", "RELOADING", "READY", "STATUS"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_watchdog_starves_when_the_deciding_loop_hangs() {
+        let dir = tempfile::tempdir().unwrap();
+        let (manager, at) = manager(dir.path(), &[("WATCHDOG_USEC", "2000000")]);
+        let (why, teller) = why();
+        let fed = |at: &UnixDatagram| heard(at).iter().filter(|w| *w == "WATCHDOG=1").count();
+        let turning = async {
+            let mut while_turning = 0;
+            for _ in 0..20 {
+                teller.tell(Said::plain(Reason::NoLeader), false, 0);
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                while_turning += fed(&at);
+            }
+            // The bootstrap loop hangs.
+            tokio::time::sleep(Duration::from_secs(6)).await;
+            fed(&at);
+            tokio::time::sleep(Duration::from_secs(20)).await;
+            (while_turning, fed(&at))
+        };
+        tokio::select! {
+            () = manager.attend(why) => {}
+            (while_turning, after) = turning => {
+                assert!((19..=21).contains(&while_turning), "{while_turning}");
+                assert_eq!(after, 0);
+            }
+        }
+    }
+
+    #[test]
+    fn a_status_is_one_line_of_bounded_length() {
+        assert_eq!(one_line("a\nb\tc\u{7f}d"), "a b c d");
+        let long = one_line(&"é".repeat(5_000));
+        assert!((STATUS_BYTES_MAX..STATUS_BYTES_MAX + 4).contains(&long.len()));
+    }
+
+    #[test]
+    fn a_manager_that_does_not_read_stops_nobody() {
+        let dir = tempfile::tempdir().unwrap();
+        let (manager, at) = manager(dir.path(), &[]);
+        let (done, is_done) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            for _ in 0..10_000 {
+                manager.stopping("on its way out");
+            }
+            done.send(manager.owed().len()).unwrap();
+        });
+        let owed = is_done.recv_timeout(Duration::from_secs(20)).unwrap();
+        assert_eq!(owed, OWED_MAX);
+        assert!(heard(&at).len() < 10_000);
+    }
+
+    #[test]
+    fn the_watchdog_of_another_process_is_not_fed() {
+        let dir = tempfile::tempdir().unwrap();
+        for (pid, is_ours) in [("7", true), ("8", false)] {
+            let more = [("WATCHDOG_USEC", "2000000"), ("WATCHDOG_PID", pid)];
+            let (manager, _at) = manager(dir.path(), &more);
+            std::fs::remove_file(dir.path().join("notify")).unwrap();
+            let every = is_ours.then_some(Duration::from_secs(1));
+            assert_eq!(manager.feed_every, every, "{pid}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! How a client learns which cluster it is in: from the servers that it gossips with.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::warn;
+
+use tokio::sync::watch;
+
+use super::cluster_id::{Membership, candidate};
+use super::conflicts;
+use super::evidence::Evidence;
+use crate::agent::join::lookup::chain;
+use crate::gossip::Gossip;
+
+/// Pause after a failed write of the record, and between checks while servers of two clusters are
+/// known.
+const RETRY_EVERY: Duration = Duration::from_secs(1);
+
+/// Adopts the cluster of the known servers once they all name the same one, and no join source has
+/// led to another.
+pub(crate) async fn run(
+    gossip: Gossip,
+    membership: Arc<Membership>,
+    evidence: watch::Receiver<Evidence>,
+) {
+    let mut members = gossip.watch();
+    conflicts::sources_heard(evidence).await;
+    while membership.cluster().is_none() {
+        let found = candidate(&members.borrow_and_update());
+        if found.is_some() && conflicts::ambiguity(&gossip).is_some() {
+            tokio::time::sleep(RETRY_EVERY).await;
+            continue;
+        }
+        if let Some(cluster) = found
+            && let Err(error) = membership.enter(cluster).await
+        {
+            warn!(target: "agent", error = %chain(&error), "cannot store the cluster id, will retry");
+            tokio::time::sleep(RETRY_EVERY).await;
+            continue;
+        }
+        if members.changed().await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The cluster that this agent belongs to: stored on disk, and sent with every message.
+
+use tokio::sync::{Mutex, watch};
+use tracing::{error, info};
+
+use crate::agent::join::lookup::chain;
+
+use crate::datadir::{DataDir, DataDirError};
+use crate::gossip::Gossip;
+use crate::types::{ClusterId, Member, MemberStatus};
+
+/// Name of the record in the data directory.
+pub(crate) const RECORD: &str = "cluster";
+
+/// The cluster of this agent. It is set once and never changes.
+#[derive(Debug)]
+pub(crate) struct Membership {
+    dir: DataDir,
+    cluster: watch::Sender<Option<ClusterId>>,
+    /// Held during a write, so that disk and memory agree.
+    writing: Mutex<()>,
+}
+
+impl Membership {
+    /// Starts with the cluster on disk, or without one.
+    pub(crate) fn new(dir: DataDir, cluster: Option<ClusterId>) -> Self {
+        Self {
+            dir,
+            cluster: watch::Sender::new(cluster),
+            writing: Mutex::new(()),
+        }
+    }
+
+    /// The cluster in the data directory.
+    ///
+    /// # Errors
+    /// If the record exists and cannot be read.
+    pub(crate) fn remembered(dir: &DataDir) -> Result<Option<ClusterId>, DataDirError> {
+        dir.load(RECORD)
+    }
+
+    /// The cluster, if there is one yet.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        *self.cluster.borrow()
+    }
+
+    /// Reports when this agent enters a cluster.
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<ClusterId>> {
+        self.cluster.subscribe()
+    }
+
+    /// Enters a cluster: first on disk, then for all messages.
+    ///
+    /// # Errors
+    /// If the disk write fails; nothing has changed then.
+    pub(crate) async fn enter(&self, cluster: ClusterId) -> Result<(), DataDirError> {
+        let _one_writer = self.writing.lock().await;
+        if self.cluster().is_some() {
+            return Ok(());
+        }
+        self.dir
+            .work(move |dir| dir.store(RECORD, &cluster))
+            .await?;
+        self.cluster.send_replace(Some(cluster));
+        info!(target: "agent", cluster_id = %cluster, "joined cluster");
+        Ok(())
+    }
+}
+
+/// Tells gossip which cluster this agent is in, whenever that changes.
+pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, gossip: Gossip) {
+    loop {
+        let now = *cluster.borrow_and_update();
+        if now.is_some()
+            && let Err(error) = gossip.announce(move |says| says.cluster = now)
+        {
+            error!(target: "agent", error = %chain(&error), "cannot announce the cluster id by gossip");
+        }
+        if cluster.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// The cluster of the servers in the member list, if they all name the same one.
+///
+/// A client adopts this cluster. If the servers name two clusters, it adopts neither.
+pub(crate) fn candidate(members: &[Member]) -> Option<ClusterId> {
+    let alive = members
+        .iter()
+        .filter(|member| member.status == MemberStatus::Alive);
+    let servers = alive.filter(|member| member.says.server().is_some());
+    let mut clusters = servers.filter_map(|member| member.says.cluster);
+    let first = clusters.next()?;
+    clusters.all(|other| other == first).then_some(first)
+}

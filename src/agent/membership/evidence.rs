@@ -1,0 +1,53 @@
+//! What the join sources say about servers that may exist. A new cluster needs the consent of more
+//! than half of these.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use crate::types::{Address, Member};
+
+/// The addresses that sources have listed, and which of them were reached.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Evidence {
+    /// Addresses that a source lists now.
+    pub(crate) listed: BTreeSet<SocketAddr>,
+    /// Addresses at which an agent answered, including this agent itself.
+    pub(crate) reached: BTreeSet<SocketAddr>,
+    /// Sources that have not given a complete answer yet.
+    pub(crate) open_sources: BTreeSet<String>,
+    /// Whether every source was asked, and its addresses were tried, at least once.
+    pub(crate) is_first_round_over: bool,
+}
+
+impl Evidence {
+    /// Addresses that were listed, but at which no agent is known.
+    pub(crate) fn unreached(&self, members: &[Member]) -> BTreeSet<Address> {
+        let is_member = |addr: &SocketAddr| {
+            members
+                .iter()
+                .any(|member| member.says.gossip_addr == *addr)
+        };
+        let silent = self
+            .listed
+            .difference(&self.reached)
+            .filter(|addr| !is_member(addr));
+        silent.copied().map(Address::from).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_counts_until_somebody_is_reached_there() {
+        let [a, b] = [1, 2].map(|n| SocketAddr::from(([127, 0, 0, n], 8301)));
+        let mut evidence = Evidence {
+            listed: BTreeSet::from([a, b]),
+            ..Evidence::default()
+        };
+        assert_eq!(evidence.unreached(&[]).len(), 2);
+        evidence.reached.insert(a);
+        assert_eq!(evidence.unreached(&[]), BTreeSet::from([b.into()]));
+    }
+}

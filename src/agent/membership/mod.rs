@@ -1,0 +1,11 @@
+//! What the agent concludes from gossip: its cluster, conflicts with other agents, and warnings.
+
+pub(crate) mod adopt;
+pub(crate) mod cluster_id;
+pub(crate) mod conflicts;
+pub(crate) mod duplicate;
+pub(crate) mod evidence;
+pub(crate) mod gossip_keys;
+pub(crate) mod lost_cluster;
+pub(crate) mod member_log;
+pub(crate) mod udp_check;

@@ -1,0 +1,74 @@
+//! Warns if no datagrams of other members arrive, for example because of a wrong `advertise_addr`.
+//! The others do not notice: this agent can call them, and so it looks alive.
+
+use std::time::Duration;
+
+use tokio::time::{MissedTickBehavior, interval};
+use tracing::warn;
+
+use crate::gossip::{Counters, Gossip};
+
+/// How often the counters are compared. Chosen: a member asks another one every second, and gets an
+/// answer.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// After this many comparisons without a datagram, the warning is logged. Chosen: short losses are
+/// over by then.
+const LOOKS: u32 = 2;
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(gossip: Gossip) {
+    let mut look = interval(LOOK_EVERY);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut before, mut deaf) = (Counters::default(), 0_u32);
+    loop {
+        look.tick().await;
+        let now = gossip.counters();
+        deaf = if is_deaf(&before, &now) {
+            deaf.saturating_add(1)
+        } else {
+            0
+        };
+        if deaf == LOOKS {
+            let addr = gossip.own().gossip_addr;
+            warn!(target: "agent", %addr, "no datagrams of other members arrive: check whether \
+                 `advertise_addr` is an address of this machine and its gossip port is open for UDP");
+        }
+        before = now;
+    }
+}
+
+/// Whether this agent sent datagrams to living members and received none.
+fn is_deaf(before: &Counters, now: &Counters) -> bool {
+    let gone = now.failed.saturating_add(now.left);
+    let has_company = now.members.saturating_sub(gone) > 1;
+    has_company
+        && now.datagrams_sent > before.datagrams_sent
+        && now.datagrams_received == before.datagrams_received
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_is_deaf_if_it_speaks_to_living_members_and_hears_nothing() {
+        let before = Counters {
+            members: 3,
+            failed: 1,
+            datagrams_sent: 10,
+            datagrams_received: 5,
+            ..Counters::default()
+        };
+        let now = |sent, received, failed| Counters {
+            datagrams_sent: sent,
+            datagrams_received: received,
+            failed,
+            ..before
+        };
+        assert!(is_deaf(&before, &now(20, 5, 1)));
+        assert!(!is_deaf(&before, &now(20, 6, 1)));
+        assert!(!is_deaf(&before, &now(10, 5, 1)), "it said nothing itself");
+        assert!(!is_deaf(&before, &now(20, 5, 2)), "nobody is there");
+    }
+}

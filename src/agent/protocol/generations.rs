@@ -1,0 +1,156 @@
+//! Makes sure that only one process speaks for a raft id.
+//!
+//! If a data directory is copied and both are started, two processes have the same raft id. Both
+//! could vote, which would be voting twice, and the copy lacks what the original acknowledged
+//! since. Each start of an agent has a higher generation. Gossip decides which generation of a node
+//! is current, and raft accepts messages and answers only from that one.
+
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::watch;
+
+use crate::gossip::Gossip;
+use crate::types::{Member, MemberStatus, NodeId, RaftId};
+
+/// The current generation of each node, from gossip. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct Lives {
+    own: u64,
+    members: Arc<OnceLock<MemberWatch>>,
+}
+
+/// The member list, with notice of changes.
+type MemberWatch = watch::Receiver<Arc<[Member]>>;
+
+/// Why a raft message or answer is rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Stale {
+    /// Gossip does not know the node, or not yet.
+    #[error("the sender is not a member here yet")]
+    Unknown,
+    /// Gossip knows a newer generation of the node.
+    #[error("node-id-conflict: a process that was started later is the member with this node id")]
+    Past,
+    /// An older generation of the node is a living member.
+    #[error(
+        "node-id-conflict: a process that was started earlier is the living member with this node id"
+    )]
+    Claimed,
+}
+
+impl Lives {
+    /// Knows no member yet; `own` is the generation of this process.
+    pub(crate) fn new(own: u64) -> Self {
+        Self {
+            own,
+            members: Arc::default(),
+        }
+    }
+
+    /// Uses the member list of this gossip from now on. A second call changes nothing.
+    pub(crate) fn follow(&self, gossip: &Gossip) {
+        let _first_counts = self.members.set(gossip.watch());
+    }
+
+    /// The generation of this process.
+    pub(crate) const fn own(&self) -> u64 {
+        self.own
+    }
+
+    /// Checks the sender of a message.
+    ///
+    /// # Errors
+    /// The sender is not the current process of its node.
+    pub(crate) fn check_node(&self, node_id: NodeId, generation: u64) -> Result<(), Stale> {
+        self.check(|member| member.says.node_id == node_id, generation)
+    }
+
+    /// Checks the sender of an answer from a raft node.
+    ///
+    /// # Errors
+    /// The sender is not the current process of the node with that raft id.
+    pub(crate) fn check_raft(&self, raft_id: RaftId, generation: u64) -> Result<(), Stale> {
+        let has_id = |member: &Member| {
+            let server = member.says.server();
+            server.is_some_and(|server| server.raft_id == raft_id)
+        };
+        self.check(has_id, generation)
+    }
+
+    fn check(&self, is_it: impl Fn(&Member) -> bool, generation: u64) -> Result<(), Stale> {
+        let members = self.members.get().ok_or(Stale::Unknown)?;
+        judge(
+            members.borrow().iter().find(|member| is_it(member)),
+            generation,
+        )
+    }
+}
+
+/// A generation newer than the known one is accepted if the known process is down: gossip may not
+/// have reached the new process yet, and no other process can confirm it.
+fn judge(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
+    let known = known.ok_or(Stale::Unknown)?;
+    let is_down = matches!(known.status, MemberStatus::Failed | MemberStatus::Left);
+    match generation.cmp(&known.says.generation) {
+        std::cmp::Ordering::Equal => Ok(()),
+        std::cmp::Ordering::Greater if is_down => Ok(()),
+        std::cmp::Ordering::Greater => Err(Stale::Claimed),
+        std::cmp::Ordering::Less => Err(Stale::Past),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::types::{Announcement, Role};
+
+    fn member(generation: u64, status: MemberStatus) -> Member {
+        Member {
+            says: Announcement {
+                node_id: NodeId::new(1),
+                name: "s1".parse().unwrap(),
+                datacenter: "dc1".parse().unwrap(),
+                generation,
+                version: 1,
+                gossip_addr: SocketAddr::from(([127, 0, 0, 1], 1)),
+                build: String::new(),
+                cluster: None,
+                role: Role::Client,
+            }
+            .into(),
+            status,
+        }
+    }
+
+    #[test]
+    fn only_the_life_that_gossip_holds_for_the_present_one_is_heard() {
+        use MemberStatus::{Alive, Failed, Leaving, Left};
+        let rows = [
+            (Alive, 10, Ok(())),
+            (Alive, 9, Err(Stale::Past)),
+            (Alive, 11, Err(Stale::Claimed)),
+            (Leaving, 11, Err(Stale::Claimed)),
+            (Failed, 10, Ok(())),
+            (Failed, 9, Err(Stale::Past)),
+            (Failed, 11, Ok(())),
+            (Left, 11, Ok(())),
+        ];
+        for (status, generation, expected) in rows {
+            let known = member(10, status);
+            assert_eq!(
+                judge(Some(&known), generation),
+                expected,
+                "{status:?} {generation}"
+            );
+        }
+        assert_eq!(judge(None, 10), Err(Stale::Unknown));
+    }
+
+    #[test]
+    fn nobody_is_heard_before_gossip_runs() {
+        let lives = Lives::new(1);
+        assert_eq!(lives.check_node(NodeId::new(1), 1), Err(Stale::Unknown));
+    }
+}

@@ -1,0 +1,226 @@
+//! The protocol between agents on the server port (8300): `postcard` in the frames of the module
+//! `rpc`.
+//!
+//! New variants are added at the end, and existing ones never change.
+
+pub(crate) mod generations;
+pub(crate) mod transport;
+pub(crate) mod upgrade;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::bootstrap;
+use crate::http::{AutopilotReport, Found, NodeError, PeerName, RaftConfiguration, Read};
+use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
+use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId};
+use crate::why::Said;
+
+/// Longest wait of a blocking read: ten minutes, and a random part of a sixteenth.
+const WAIT_MAX: Duration = Duration::from_secs(640);
+
+/// A request to a server.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// A raft message.
+    Raft(RaftMessage),
+    /// A message of the bootstrap protocol.
+    Founding(bootstrap::Message),
+    /// A write. Only the leader does it.
+    Write(Command),
+    /// A read with a given consistency.
+    Read(Read),
+    /// Asks for the leader's address.
+    Leader,
+    /// Asks for the voters' addresses.
+    Peers,
+    /// Asks for the raft configuration.
+    RaftConfiguration {
+        /// Answer from this server's own copy, without asking the leader.
+        stale: bool,
+    },
+    /// Like `RemoveServer`, from an older agent that does not send its name.
+    RemovePeer(PeerName),
+    /// Hands leadership to the server with this node id or raft id, or to any server.
+    TransferLeader(Option<String>),
+    /// Removes a server from the raft configuration for good. Only the leader does it.
+    RemoveServer {
+        /// The server to remove.
+        peer: PeerName,
+        /// The agent that the operator used.
+        through: NodeName,
+    },
+    /// Asks whether an operator removed this raft node, according to the receiver's own state.
+    Removal(RaftId),
+    /// Asks the receiver why it does not serve.
+    Why,
+    /// Asks for server health. Only the leader knows it.
+    Autopilot,
+    /// Renews a session. Only the leader keeps the times.
+    RenewSession(SessionId),
+}
+
+/// A raft message, and the cluster that it belongs to.
+///
+/// The frame names a cluster only once the cluster has committed an entry; raft's first messages
+/// come earlier.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct RaftMessage {
+    /// The cluster id.
+    pub(crate) cluster: ClusterId,
+    /// Whether the sender knows that the cluster has committed its first entry.
+    pub(crate) has_committed: bool,
+    /// The message, as the module `raft` encoded it.
+    pub(crate) message: Bytes,
+}
+
+/// The answer to a raft message, and the process that gave it.
+///
+/// If a data directory was copied, two processes have the same raft id. The receiver must know
+/// which one answered.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct RaftAnswer {
+    /// The generation of the answering process.
+    pub(crate) generation: u64,
+    /// The answer, as the module `raft` encoded it.
+    pub(crate) message: Bytes,
+}
+
+impl Request {
+    /// Limits the wait of the request to what the API allows, whatever the sender wrote.
+    pub(crate) fn bounded(mut self) -> Self {
+        if let Self::Read(read) = &mut self {
+            read.wait = read.wait.min(WAIT_MAX);
+        }
+        self
+    }
+
+    /// Whether the request changes something, so that repeating it may do harm.
+    pub(crate) const fn is_change(&self) -> bool {
+        matches!(
+            self,
+            Self::Write(_)
+                | Self::RemovePeer(_)
+                | Self::RemoveServer { .. }
+                | Self::TransferLeader(_)
+        )
+    }
+
+    /// The same request with at most this wait, because part of its time may be over.
+    pub(crate) fn within(&self, wait: Duration) -> Self {
+        let mut request = self.clone();
+        if let Self::Read(read) = &mut request {
+            read.wait = read.wait.min(wait);
+        }
+        request
+    }
+
+    /// How long the request asks the server to wait before it answers.
+    pub(crate) const fn wait(&self) -> Duration {
+        match self {
+            Self::Read(read) if read.min_index.is_some() => read.wait,
+            _ => Duration::ZERO,
+        }
+    }
+}
+
+/// A request with its routing information.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Envelope {
+    /// The request was sent to the presumed leader, which must not forward it again.
+    pub(crate) is_last_hop: bool,
+    /// The request itself.
+    pub(crate) request: Request,
+}
+
+/// The answer, one variant for each kind of request.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Response {
+    /// For `Raft`.
+    Raft(RaftAnswer),
+    /// For `Founding`.
+    Founding(bootstrap::Answer),
+    /// For `Write`.
+    Written(Applied),
+    /// For `Read`.
+    Found(Found),
+    /// For `Leader`.
+    Leader(Option<SocketAddr>),
+    /// For `Peers`.
+    Peers(Vec<SocketAddr>),
+    /// For `RaftConfiguration`.
+    RaftConfiguration(RaftConfiguration),
+    /// The request needs the leader, and this server is not the leader. Nothing was done.
+    NotLeader,
+    /// The request was refused or failed.
+    Failed(NodeError),
+    /// For `RemovePeer`, `RemoveServer` and `TransferLeader`.
+    Changed,
+    /// For `Removal`: the record of the removal, if this server was removed.
+    Removal(Option<RemovalEntry>),
+    /// For `Why`.
+    Why(Word),
+    /// For `Autopilot`.
+    Autopilot(AutopilotReport),
+    /// For `RenewSession`; `None` if there is no such session.
+    Session(Option<SessionEntry>),
+}
+
+/// A reason in transit. The code is text, so that newer versions can send codes that this one does
+/// not know.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Word {
+    /// The reason code.
+    pub(crate) code: String,
+    /// One line with names.
+    pub(crate) line: String,
+    /// The missing servers or sources.
+    pub(crate) missing: Vec<String>,
+}
+
+impl From<Said> for Word {
+    fn from(said: Said) -> Self {
+        Self {
+            code: said.reason.code().to_owned(),
+            line: said.line,
+            missing: said.missing,
+        }
+    }
+}
+
+impl From<Word> for Said {
+    /// An unknown code means that the cluster does not serve. The sender's own line is kept.
+    fn from(word: Word) -> Self {
+        Self {
+            reason: word.code.parse().unwrap_or(Reason::NoLeader),
+            line: word.line,
+            missing: word.missing,
+        }
+    }
+}
+
+/// The message cannot be decoded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot decode a message on the server port: {why}")]
+pub(crate) struct WireError {
+    why: String,
+}
+
+/// Encodes a message.
+pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, WireError> {
+    postcard::to_allocvec(message)
+        .map(Bytes::from)
+        .map_err(|error| WireError {
+            why: error.to_string(),
+        })
+}
+
+/// Decodes a message. Its frame has limited its size.
+pub(crate) fn decode<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, WireError> {
+    postcard::from_bytes(payload).map_err(|error| WireError {
+        why: error.to_string(),
+    })
+}

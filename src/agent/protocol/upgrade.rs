@@ -1,0 +1,204 @@
+//! Whether all servers can read a new command, while a cluster is upgraded one server at a time.
+//!
+//! Every server of the raft configuration reads every log entry, and a program that does not know a
+//! command cannot continue. So a new command is written only if all of them are new enough. Servers
+//! announce their version by gossip. For a failed server the last announced version counts, because
+//! it will come back and read the log. A server that gossip has never seen may have any version.
+
+use crate::http::NodeError;
+use crate::raft::PeerStatus;
+use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query};
+use crate::types::{Announcement, Member, MemberStatus, RaftId};
+
+/// The first version, major and minor, that can read every current command. The first new command
+/// after a release raises this number and the version in `Cargo.toml`.
+const READS_ALL_SINCE: (u64, u64) = (0, 2);
+
+/// The beginning of the error if a server is too old.
+pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this yet";
+
+/// Whether every server of the raft configuration can read every command of this program.
+pub(crate) fn all_read_format(members: &[Member], peers: &[PeerStatus]) -> bool {
+    behind(members, peers).is_empty()
+}
+
+/// Like [`all_read_format`], but says why not.
+///
+/// # Errors
+/// `Failed`, with the servers that have to be upgraded first.
+pub(crate) fn check(members: &[Member], peers: &[PeerStatus]) -> Result<(), NodeError> {
+    if all_read_format(members, peers) {
+        return Ok(());
+    }
+    let names = behind(members, peers).join(", ");
+    Err(NodeError::Failed(format!(
+        "{TOO_OLD}; upgrade {names} first"
+    )))
+}
+
+/// Whether version 0.1 does not know this command.
+pub(crate) const fn is_new(command: &Command) -> bool {
+    // This list contains what 0.1 knows. Do not add new commands.
+    !matches!(
+        command,
+        Command::KvSet { .. }
+            | Command::KvDelete { .. }
+            | Command::KvDeleteTree { .. }
+            | Command::RegisterNode(_)
+            | Command::DeregisterNode { .. }
+            | Command::RemoveServer(_)
+            | Command::SetAutopilot { .. }
+    )
+}
+
+/// The query in a form that servers of version 0.1 understand, if one of the servers runs 0.1 and
+/// the query has such a form. Data that 0.1 lacks, such as locks, is missing in the answer until
+/// all servers are new.
+pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
+    if !members.iter().any(is_older) {
+        return None;
+    }
+    match query {
+        Query::Key { key } => Some(Query::KvGet { key: key.clone() }),
+        Query::Tree { prefix } => Some(Query::KvList {
+            prefix: prefix.clone(),
+        }),
+        Query::CatalogNodes => Some(Query::Nodes),
+        _ => None,
+    }
+}
+
+/// Whether a living server runs version 0.1.
+pub(crate) fn has_older(members: &[Member]) -> bool {
+    let mut alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
+    alive.any(is_older)
+}
+
+fn is_older(member: &Member) -> bool {
+    let is_server = member.says.server().is_some();
+    let version = version(&member.says.build);
+    is_server && version.is_none_or(|version| version < READS_ALL_SINCE)
+}
+
+/// Converts the answer to a query of [`for_older`] into the answer to the original query.
+pub(crate) fn from_older(answer: Answer) -> Answer {
+    let free = |entry| LockedEntry {
+        entry,
+        lock_index: 0,
+        session: None,
+    };
+    match answer {
+        Answer::Entry(entry) => Answer::Locked(entry.map(free).into_iter().collect()),
+        Answer::Entries(entries) => Answer::Locked(entries.into_iter().map(free).collect()),
+        Answer::Nodes(nodes) => {
+            Answer::CatalogNodes(nodes.into_iter().map(CatalogNode::from).collect())
+        }
+        other => other,
+    }
+}
+
+/// The names of the servers that may be unable to read a command.
+fn behind<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
+    let reads_all = |id: RaftId| {
+        let said = last_word(members, id).and_then(|says| version(&says.build));
+        said.is_some_and(|version| version >= READS_ALL_SINCE)
+    };
+    let behind = peers.iter().filter(|peer| !reads_all(peer.id));
+    behind.map(|peer| peer.peer.name.as_str()).collect()
+}
+
+/// The last announcement of the server with this raft id.
+fn last_word(members: &[Member], id: RaftId) -> Option<&Announcement> {
+    let words = members.iter().map(|member| &*member.says);
+    words
+        .filter(|says| says.server().is_some_and(|server| server.raft_id == id))
+        .max_by_key(|says| (says.generation, says.version))
+}
+
+/// Major and minor version of a build such as `0.2.0-rc1`.
+fn version(build: &str) -> Option<(u64, u64)> {
+    let mut parts = build.split('.');
+    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::http::fake::server;
+    use crate::raft::Peer;
+
+    /// A server that runs this version.
+    fn running(number: u8, build: &str, status: MemberStatus) -> Member {
+        let mut member = server(number, &format!("s{number}"), status);
+        Arc::make_mut(&mut member.says).build = build.to_owned();
+        member
+    }
+
+    fn peer(number: u8) -> PeerStatus {
+        let member = server(number, &format!("s{number}"), MemberStatus::Alive);
+        let role = member.says.server().unwrap();
+        PeerStatus {
+            id: role.raft_id,
+            peer: Peer {
+                node_id: member.says.node_id,
+                name: member.says.name.to_string(),
+                rpc_addr: role.rpc_addr,
+            },
+            is_voter: true,
+            matched: None,
+            last_answer: None,
+        }
+    }
+
+    #[test]
+    fn new_commands_wait_for_the_last_server_of_the_configuration() {
+        let peers = [peer(1), peer(2), peer(3)];
+        let with_third = |build: &str, status| {
+            let first = running(1, "0.2.0", MemberStatus::Alive);
+            let second = running(2, "1.0.0-rc1", MemberStatus::Alive);
+            [first, second, running(3, build, status)]
+        };
+        let (alive, failed) = (MemberStatus::Alive, MemberStatus::Failed);
+        assert!(all_read_format(&with_third("0.2.0", alive), &peers));
+        assert!(all_read_format(&with_third("0.10.1", failed), &peers));
+        for build in ["0.1.0", "0.1.9-dev+a1", "unknown", ""] {
+            for status in [alive, failed] {
+                let members = with_third(build, status);
+                let refused = check(&members, &peers).unwrap_err().to_string();
+                assert!(refused.ends_with("upgrade s3 first"), "{refused}");
+                assert!(all_read_format(&members, &peers[..2]), "s3 is no peer");
+            }
+        }
+    }
+
+    #[test]
+    fn a_server_that_gossip_does_not_know_may_be_of_any_version() {
+        let members = [running(1, "0.2.0", MemberStatus::Alive)];
+        assert!(!all_read_format(&members, &[peer(1), peer(2)]));
+    }
+
+    #[test]
+    fn a_question_is_put_in_old_words_while_a_server_is_old() {
+        let alive = MemberStatus::Alive;
+        let new = running(1, "0.2.0", alive);
+        let query = Query::Key { key: "a".into() };
+        assert_eq!(for_older(&query, std::slice::from_ref(&new)), None);
+        assert!(!has_older(&[running(2, "0.1.0", MemberStatus::Failed)]));
+        let mixed = [new, running(2, "0.1.0", alive)];
+        assert!(has_older(&mixed));
+        assert_eq!(
+            for_older(&query, &mixed),
+            Some(Query::KvGet { key: "a".into() })
+        );
+        assert_eq!(for_older(&Query::Events, &mixed), None);
+        assert_eq!(from_older(Answer::Entry(None)), Answer::Locked(Vec::new()));
+    }
+
+    #[test]
+    fn this_program_reads_its_own_commands() {
+        let own = version(env!("CARGO_PKG_VERSION")).unwrap();
+        assert!(own >= READS_ALL_SINCE, "{own:?}");
+    }
+}

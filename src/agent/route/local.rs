@@ -1,0 +1,320 @@
+//! Answers requests from this server's own raft node and state, without asking other servers.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::session_timers::SessionTimers;
+use super::voters;
+use crate::agent::protocol::upgrade;
+use crate::agent::protocol::{Request, Response};
+use crate::gossip::Gossip;
+use crate::host::Host;
+use crate::http::{
+    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, RaftPeer, Read,
+};
+use crate::raft::{Freshness, Raft, ReadError, Status, WriteError};
+use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf, State};
+use crate::types::{NodeName, RaftId, SessionId};
+
+/// The requests that one server answers.
+#[derive(Debug, Clone)]
+pub(crate) struct Local {
+    raft: Raft,
+    gossip: Gossip,
+    host: Arc<dyn Host>,
+    stopping: CancellationToken,
+    /// Server health, published by the leader.
+    report: Arc<watch::Sender<AutopilotReport>>,
+    /// When sessions expire, while this server leads.
+    timers: Arc<SessionTimers>,
+}
+
+impl Local {
+    /// Serves from a raft node. Gossip supplies the other servers, and the host the clock. Once
+    /// `stopping` is cancelled, waiting reads are handed back, so that the caller asks another
+    /// server.
+    pub(crate) fn new(
+        raft: Raft,
+        gossip: Gossip,
+        host: Arc<dyn Host>,
+        stopping: CancellationToken,
+    ) -> Self {
+        Self {
+            raft,
+            gossip,
+            host,
+            stopping,
+            report: Arc::default(),
+            timers: Arc::default(),
+        }
+    }
+
+    /// When sessions expire.
+    pub(crate) fn timers(&self) -> Arc<SessionTimers> {
+        Arc::clone(&self.timers)
+    }
+
+    /// Where the leader publishes server health.
+    pub(crate) fn report(&self) -> Arc<watch::Sender<AutopilotReport>> {
+        Arc::clone(&self.report)
+    }
+
+    /// Server health; `None` if another server leads, or before the first check.
+    pub(crate) fn health(&self) -> Option<AutopilotReport> {
+        let report = self.report.borrow().clone();
+        (!report.servers.is_empty()).then_some(report)
+    }
+
+    /// Cancelled when the agent stops: waiting requests then go to another server.
+    pub(crate) const fn stopping(&self) -> &CancellationToken {
+        &self.stopping
+    }
+
+    /// The leader's address, as this server knows it. It may be this server's own.
+    pub(crate) fn leader(&self) -> Option<SocketAddr> {
+        self.raft.status().leader.map(|(_, peer)| peer.rpc_addr)
+    }
+
+    /// Whether this server is in the raft configuration.
+    pub(crate) fn is_peer(&self) -> bool {
+        let status = self.raft.status();
+        status.peer(status.id).is_some()
+    }
+
+    /// Returns once the leader differs from `from`.
+    pub(crate) async fn leader_changed(&self, from: Option<SocketAddr>) {
+        let mut watch = self.raft.watch_status();
+        let leader = |status: &Status| status.leader.as_ref().map(|(_, peer)| peer.rpc_addr);
+        let _changed_or_ended = watch.wait_for(|status| leader(status) != from).await;
+    }
+
+    /// Answers what this server can answer, and `NotLeader` otherwise.
+    pub(crate) async fn answer(&self, request: &Request) -> Response {
+        match request {
+            Request::Write(command) => self.write(command.clone()).await,
+            Request::Read(read) => self.read(read).await,
+            Request::Leader => Response::Leader(self.leader()),
+            Request::Peers => Response::Peers(addresses(&self.raft.status())),
+            Request::RaftConfiguration { stale } => self.configuration(*stale),
+            Request::RemovePeer(peer) => self.remove(peer, None).await,
+            Request::RemoveServer { peer, through } => {
+                self.remove(peer, Some(through.clone())).await
+            }
+            Request::Removal(raft_id) => self.removal(*raft_id),
+            Request::Autopilot => self.autopilot(),
+            Request::RenewSession(id) => self.renew(*id).await,
+            Request::TransferLeader(to) => voters::transfer(&self.raft, to.as_deref()).await,
+            Request::Raft(_) | Request::Founding(_) | Request::Why => {
+                Response::Failed(NodeError::Invalid("not a request for the state".to_owned()))
+            }
+        }
+    }
+
+    async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
+        let at_ms = self.host.now_ms();
+        let word = |raft_id| Removal {
+            raft_id,
+            through,
+            at_ms,
+        };
+        voters::remove(&self.raft, peer, word).await
+    }
+
+    /// The record that an operator removed this server. While the server is still in the raft
+    /// configuration, there is none.
+    fn removal(&self, raft_id: RaftId) -> Response {
+        let is_in = self.raft.status().peer(raft_id).is_some();
+        let state = self.raft.state();
+        let said = state.removals().get(raft_id).cloned();
+        Response::Removal(said.filter(|_| !is_in))
+    }
+
+    /// The error for commands that a leader refuses to write.
+    fn refusal(&self, command: &Command) -> Option<Response> {
+        if !upgrade::is_new(command) {
+            return None;
+        }
+        let status = self.raft.status();
+        if !status.is_leader() {
+            return Some(Response::NotLeader);
+        }
+        if let Err(error) = upgrade::check(&self.gossip.members(), &status.peers) {
+            return Some(Response::Failed(error));
+        }
+        let is_delayed = matches!(
+            command,
+            Command::KvLock { key, is_release: false, .. } if self.raft.is_lock_delayed(key)
+        );
+        is_delayed.then_some(Response::Written(Applied::Mismatch))
+    }
+
+    async fn write(&self, command: Command) -> Response {
+        if let Some(refused) = self.refusal(&command) {
+            return refused;
+        }
+        let begun = match &command {
+            Command::BeginSession(session) => Some(session.clone()),
+            _ => None,
+        };
+        match self.raft.write(command).await {
+            Ok(applied) => {
+                if let Some(session) = begun.filter(|_| applied == Applied::Done) {
+                    self.timers.renew(&session);
+                }
+                Response::Written(applied)
+            }
+            Err(WriteError::NotLeader { .. }) => Response::NotLeader,
+            Err(error) => Response::Failed(NodeError::Failed(error.to_string())),
+        }
+    }
+
+    async fn read(&self, read: &Read) -> Response {
+        let barrier = match read.consistency {
+            Consistency::Default => Some(Freshness::Lease),
+            Consistency::Consistent => Some(Freshness::Quorum),
+            Consistency::Stale => None,
+        };
+        match barrier {
+            Some(barrier) => {
+                if let Err(response) = self.barrier(barrier).await {
+                    return response;
+                }
+            }
+            None if !was_led(&self.raft.status()) => return Response::NotLeader,
+            None => {}
+        }
+        let looking = self.stopping.run_until_cancelled(self.look(read));
+        let Some(found) = looking.await else {
+            return Response::NotLeader;
+        };
+        // Leadership may have been lost while the read waited.
+        match barrier {
+            Some(barrier) if read.min_index.is_some() => match self.barrier(barrier).await {
+                Ok(()) => Response::Found(found),
+                Err(response) => response,
+            },
+            _ => Response::Found(found),
+        }
+    }
+
+    /// Renews a session, if it still exists.
+    async fn renew(&self, id: SessionId) -> Response {
+        if let Err(response) = self.barrier(Freshness::Lease).await {
+            return response;
+        }
+        let query = Query::Sessions(SessionsOf::Id(id));
+        let (_, Answer::Sessions(mut found)) = self.raft.state().query(&query) else {
+            return Response::Session(None);
+        };
+        let entry = found.pop();
+        if let Some(entry) = &entry {
+            self.timers.renew(&entry.session);
+        }
+        Response::Session(entry)
+    }
+
+    async fn barrier(&self, barrier: Freshness) -> Result<(), Response> {
+        self.raft
+            .read_barrier(barrier)
+            .await
+            .map_err(|error| match error {
+                ReadError::NotLeader { .. } => Response::NotLeader,
+                // There may be a quorum again in a moment, or another leader. So the caller waits
+                // and asks again.
+                ReadError::NoQuorum => Response::Failed(NodeError::NoLeader),
+                error @ ReadError::Stopped { .. } => {
+                    Response::Failed(NodeError::Failed(error.to_string()))
+                }
+            })
+    }
+
+    /// Repeats the read until its index exceeds the requested one, or the time is over.
+    async fn look(&self, read: &Read) -> Found {
+        let Some(min) = read.min_index else {
+            return self.find(read);
+        };
+        let until = Instant::now() + read.wait;
+        let watch = self.raft.watch(&read.query);
+        while self.raft.state().index_of(&read.query) <= min
+            && timeout_at(until, watch.changed()).await.is_ok()
+        {}
+        self.find(read)
+    }
+
+    /// This server's copy of the state, and how long ago it last heard the leader; `None` if it has
+    /// no state yet.
+    pub(crate) fn state(&self) -> Option<(State, Duration)> {
+        let age = self.raft.state_age()?;
+        Some((self.raft.state(), age))
+    }
+
+    /// The answer from this server's copy of the state.
+    fn find(&self, read: &Read) -> Found {
+        let (index, answer) = self.raft.state().query(&read.query);
+        let status = self.raft.status();
+        let last_contact = status.last_contact.unwrap_or_default();
+        Found {
+            answer,
+            index,
+            known_leader: status.leader.is_some(),
+            last_contact_ms: u64::try_from(last_contact.as_millis()).unwrap_or(u64::MAX),
+        }
+    }
+
+    fn autopilot(&self) -> Response {
+        if self.raft.status().is_leader() {
+            Response::Autopilot(self.report.borrow().clone())
+        } else {
+            Response::NotLeader
+        }
+    }
+
+    fn configuration(&self, stale: bool) -> Response {
+        let status = self.raft.status();
+        if !stale && !status.is_leader() {
+            return Response::NotLeader;
+        }
+        Response::RaftConfiguration(describe(&status))
+    }
+}
+
+/// Whether this server ever heard from a leader. If not, it has no state, not even an old one.
+const fn was_led(status: &Status) -> bool {
+    status.applied.is_some()
+}
+
+/// Addresses of the voters, sorted.
+fn addresses(status: &Status) -> Vec<SocketAddr> {
+    let mut addresses: Vec<SocketAddr> = status.voters().map(|voter| voter.peer.rpc_addr).collect();
+    addresses.sort_unstable();
+    addresses
+}
+
+/// The raft configuration, as the API shows it.
+fn describe(status: &Status) -> RaftConfiguration {
+    let mut peers: Vec<RaftPeer> = status
+        .peers
+        .iter()
+        .map(|entry| RaftPeer {
+            raft_id: entry.id,
+            name: entry.peer.name.clone(),
+            address: entry.peer.rpc_addr,
+            is_leader: status
+                .leader
+                .as_ref()
+                .is_some_and(|(leader, _)| *leader == entry.id),
+            is_voter: entry.is_voter,
+            last_index: entry.matched.unwrap_or(0),
+        })
+        .collect();
+    peers.sort_by(|a, b| a.name.cmp(&b.name));
+    RaftConfiguration {
+        peers,
+        index: status.membership_index.unwrap_or(0),
+    }
+}

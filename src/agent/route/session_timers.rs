@@ -1,0 +1,163 @@
+//! Ends sessions that are not renewed.
+//!
+//! A session ends after twice its TTL without renewal, as in Consul, whose clients expect that. The
+//! leader keeps the times in memory. After a change of the leader each session gets its full time
+//! again, so that none ends too early.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::{info, warn};
+
+use crate::raft::{Raft, Status};
+use crate::state::{Answer, Command, Query, SessionsOf};
+use crate::types::{Session, SessionId};
+
+/// After how many TTLs without renewal a session ends.
+const LIVES: u32 = 2;
+
+/// Pause after a failed write.
+const REST: Duration = Duration::from_secs(1);
+
+/// The end of each session that has a TTL.
+#[derive(Debug, Default)]
+pub(crate) struct SessionTimers {
+    ends: Mutex<Ends>,
+    /// Notified when a new time may be the earliest one.
+    changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Ends {
+    by_session: HashMap<SessionId, Instant>,
+    in_order: BTreeSet<(Instant, SessionId)>,
+}
+
+impl Ends {
+    fn set(&mut self, id: SessionId, end: Instant) {
+        self.remove(id);
+        self.by_session.insert(id, end);
+        self.in_order.insert((end, id));
+    }
+
+    fn remove(&mut self, id: SessionId) {
+        if let Some(old) = self.by_session.remove(&id) {
+            self.in_order.remove(&(old, id));
+        }
+    }
+}
+
+impl SessionTimers {
+    fn lock(&self) -> MutexGuard<'_, Ends> {
+        // No holder of the lock can panic between the changes of the two maps.
+        self.ends.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Restarts the time of a session that was created or renewed.
+    pub(crate) fn renew(&self, session: &Session) {
+        if let Some(ttl) = session.ttl {
+            let end = Instant::now() + ttl * LIVES;
+            self.lock().set(session.id, end);
+            self.changed.notify_one();
+        }
+    }
+
+    /// The next session to end, if its time has come. Otherwise when to check again.
+    fn next(&self) -> Result<SessionId, Option<Instant>> {
+        match self.lock().in_order.first() {
+            Some((end, id)) if *end <= Instant::now() => Ok(*id),
+            first => Err(first.map(|(end, _)| *end)),
+        }
+    }
+
+    fn forget(&self, id: SessionId) {
+        self.lock().remove(id);
+    }
+}
+
+/// Ends sessions while this server leads.
+pub(crate) async fn run(raft: Raft, timers: Arc<SessionTimers>) {
+    let mut status = raft.watch_status();
+    while status.wait_for(Status::is_leader).await.is_ok() {
+        *timers.lock() = Ends::default();
+        for session in sessions(&raft, SessionsOf::All) {
+            timers.renew(&session);
+        }
+        tokio::select! {
+            () = lead(&raft, &timers) => {}
+            _ended_or_deposed = status.wait_for(|now| !now.is_leader()) => {}
+        }
+    }
+}
+
+async fn lead(raft: &Raft, timers: &SessionTimers) {
+    loop {
+        match timers.next() {
+            Ok(id) => end(raft, timers, id).await,
+            Err(Some(at)) => tokio::select! {
+                () = sleep_until(at) => {}
+                () = timers.changed.notified() => {}
+            },
+            Err(None) => timers.changed.notified().await,
+        }
+    }
+}
+
+async fn end(raft: &Raft, timers: &SessionTimers, id: SessionId) {
+    if let Some(session) = sessions(raft, SessionsOf::Id(id)).pop() {
+        if let Err(error) = raft.write(Command::EndSession(id)).await {
+            warn!(target: "agent.server", session = %id, %error, "cannot end the expired session, will retry");
+            return sleep(REST).await;
+        }
+        info!(target: "agent.server", session = %id, node = session.node, "session expired");
+    }
+    timers.forget(id);
+}
+
+/// The sessions in this server's copy of the state.
+pub(crate) fn sessions(raft: &Raft, of: SessionsOf) -> Vec<Session> {
+    match raft.state().query(&Query::Sessions(of)) {
+        (_, Answer::Sessions(entries)) => entries.into_iter().map(|entry| entry.session).collect(),
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::SessionBehavior;
+
+    fn session(id: u128, ttl: Option<u64>) -> Session {
+        Session {
+            id: SessionId::new(id),
+            name: String::new(),
+            node: "n".to_owned(),
+            lock_delay: Duration::ZERO,
+            behavior: SessionBehavior::Release,
+            ttl: ttl.map(Duration::from_secs),
+            ttl_text: String::new(),
+            node_checks: Vec::new(),
+            service_checks: Vec::new(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_session_ends_at_twice_its_ttl_after_it_was_last_renewed() {
+        let timers = SessionTimers::default();
+        let begun = Instant::now();
+        timers.renew(&session(1, Some(10)));
+        timers.renew(&session(2, Some(12)));
+        timers.renew(&session(3, None));
+        assert_eq!(timers.next(), Err(Some(begun + Duration::from_secs(20))));
+        sleep(Duration::from_secs(19)).await;
+        timers.renew(&session(1, Some(10)));
+        assert_eq!(timers.next(), Err(Some(begun + Duration::from_secs(24))));
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(timers.next(), Ok(SessionId::new(2)));
+        timers.forget(SessionId::new(2));
+        assert_eq!(timers.next(), Err(Some(begun + Duration::from_secs(39))));
+    }
+}

@@ -1,0 +1,164 @@
+//! Operator commands that change the raft configuration on the leader: `remove-peer` and
+//! `transfer-leader`, with Consul's texts.
+//!
+//! Consul removes any server. Here the remaining servers must have a quorum, by
+//! [`may_go`](crate::autopilot::may_go): without one, the operator could not undo the removal.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+use tracing::info;
+
+use crate::autopilot::may_go;
+use crate::http::{NodeError, PeerName};
+use crate::raft::{PeerStatus, Raft, Status, TransferError, WriteError};
+use crate::state::{Command, Removal};
+use crate::types::RaftId;
+
+use crate::agent::protocol::Response;
+
+/// How long the voters may take to answer the leader before a removal. Chosen: a few heartbeats of
+/// the slowest setting.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+
+/// Removes a server from the raft configuration, and records the removal so that autopilot does not
+/// add the server again with the same disk. The record is written first: if this leader fails
+/// before it changes the configuration, the next one changes it.
+pub(crate) async fn remove(
+    raft: &Raft,
+    name: &PeerName,
+    word: impl FnOnce(RaftId) -> Removal,
+) -> Response {
+    let status = raft.status();
+    if !status.is_leader() {
+        return Response::NotLeader;
+    }
+    let (id, called) = match find(&status, name) {
+        Ok(Some(peer)) => (peer.id, &peer.peer.name),
+        Ok(None) => return failed(not_found(name)),
+        Err(error) => return failed(error),
+    };
+    if let Err(error) = spared(raft, id).await {
+        return failed(error);
+    }
+    info!(target: "agent.server", id = %id, name = %called, reason = "operator",
+        "removing server from the raft configuration");
+    match raft.write(Command::RemoveServer(word(id))).await {
+        Ok(_noted) => {}
+        Err(WriteError::NotLeader { .. }) => return Response::NotLeader,
+        Err(error) => return failed(NodeError::Failed(error.to_string())),
+    }
+    match raft.remove(id).await {
+        // The leader's background task also acts on the record, and may have been faster.
+        Err(error) if raft.status().peer(id).is_some() => failed(NodeError::Failed(format!(
+            "{error}; the removal of {called} ({id}) is noted, and the leader makes it as soon as it can"
+        ))),
+        _ => Response::Changed,
+    }
+}
+
+/// Hands leadership over.
+pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
+    let status = raft.status();
+    if !status.is_leader() {
+        return Response::NotLeader;
+    }
+    let target = match to.map(|id| target(&status, id)).transpose() {
+        Ok(target) => target,
+        Err(error) => return failed(error),
+    };
+    let text = match raft.transfer_leader(target).await {
+        Ok(()) => return Response::Changed,
+        Err(TransferError::NotLeader { .. }) => return Response::NotLeader,
+        Err(TransferError::NoTarget) => "cannot find peer".to_owned(),
+        Err(TransferError::TimedOut { .. }) => "leadership transfer timeout".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    failed(NodeError::Failed(text))
+}
+
+fn target(status: &Status, id: &str) -> Result<RaftId, NodeError> {
+    let found = find(status, &PeerName::Id(id.to_owned()))?;
+    match found.map(|peer| peer.id) {
+        None => Err(NodeError::Failed(format!(
+            "Could not find address for server id {id}"
+        ))),
+        Some(own) if own == status.id => Err(NodeError::Failed(
+            "cannot transfer leadership to itself".to_owned(),
+        )),
+        Some(other) => Ok(other),
+    }
+}
+
+const fn failed(error: NodeError) -> Response {
+    Response::Failed(error)
+}
+
+fn not_found(name: &PeerName) -> NodeError {
+    let (what, text) = match name {
+        PeerName::Id(id) => ("id", id),
+        PeerName::Address(address) => ("address", address),
+    };
+    NodeError::NotFound(format!(
+        "{what} {text:?} was not found in the Raft configuration; `quorate operator raft list-peers` \
+         shows ids, and addresses with their ports"
+    ))
+}
+
+/// The server with this name or id. After a disk was wiped, two raft nodes may have the same node
+/// id for a while; then only the raft id is unique.
+fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus>, NodeError> {
+    let is_meant = |entry: &&PeerStatus| match name {
+        PeerName::Id(id) => {
+            entry.id.to_string().eq_ignore_ascii_case(id)
+                || entry.peer.node_id.to_string().eq_ignore_ascii_case(id)
+        }
+        PeerName::Address(address) => entry.peer.rpc_addr.to_string() == *address,
+    };
+    let meant: Vec<&PeerStatus> = status.peers.iter().filter(is_meant).collect();
+    match meant.as_slice() {
+        [] => Ok(None),
+        [one] => Ok(Some(*one)),
+        several => {
+            let ids: Vec<String> = several.iter().map(|entry| entry.id.to_string()).collect();
+            let ids = ids.join(", ");
+            Err(NodeError::Invalid(format!(
+                "several servers have that name; name one by its raft id: {ids}"
+            )))
+        }
+    }
+}
+
+/// Checks that the remaining servers have a quorum. Only answers from now on count: a server that
+/// answered a moment ago may have died since.
+async fn spared(raft: &Raft, goes: RaftId) -> Result<(), NodeError> {
+    let asked = Instant::now();
+    let mut status = raft.watch_status();
+    let can_go = |status: &Status| check(status, goes, asked.elapsed()).is_ok();
+    let _heard_or_late = timeout(ANSWERS_WITHIN, status.wait_for(can_go)).await;
+    check(&raft.status(), goes, asked.elapsed())
+}
+
+/// Counts the voters that answered within this time. A learner can always be removed.
+fn check(status: &Status, goes: RaftId, within: Duration) -> Result<(), NodeError> {
+    let voters: BTreeSet<RaftId> = status.voters().map(|voter| voter.id).collect();
+    let answers = |voter: &&PeerStatus| {
+        let is_fresh = |ago: Duration| ago <= within;
+        voter.id == status.id || voter.last_answer.is_some_and(is_fresh)
+    };
+    let answering: BTreeSet<RaftId> = status
+        .voters()
+        .filter(answers)
+        .map(|voter| voter.id)
+        .collect();
+    if !voters.contains(&goes) || may_go(&voters, &answering, goes) {
+        return Ok(());
+    }
+    let left = voters.len().saturating_sub(1);
+    let answer = answering.iter().filter(|voter| **voter != goes).count();
+    Err(NodeError::Failed(format!(
+        "without it {left} voters would be left, of which {answer} answer: no quorum; bring the \
+         others back or add servers first"
+    )))
+}

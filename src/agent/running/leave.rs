@@ -1,0 +1,204 @@
+//! Leaving: the steps of an agent that leaves its cluster for good, and the conditions under which
+//! a server may not leave.
+//!
+//! Each step is reported while it happens, in `/v1/agent/why`, and at the end to the caller of
+//! `leave`.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::{Parts, handed_over};
+use crate::agent::End;
+use crate::agent::join::lookup::chain;
+use crate::agent::protocol::{Request, Response};
+use crate::agent::server::leader::{peers, servers};
+use crate::autopilot::{Peer, Server, breaks_quorum};
+use crate::datadir::DataDir;
+use crate::http::NodeError;
+use crate::raft::{Raft, Status};
+use crate::types::{MemberStatus, RaftId};
+
+/// How often a leaving server asks whether it has been removed from raft.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// How long a leaving server waits to be removed from raft (as in Consul).
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// How long the remaining servers may take to answer before the leave. Chosen: far longer than a
+/// busy server needs.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+/// Pause before a leaving leader tries again to hand leadership over. Chosen: a hanging voter comes
+/// back within seconds or not at all, and another attempt costs nothing.
+const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// The last failed attempt to hand leadership over: its time and reason.
+type NotHandedOver = Option<(Instant, String)>;
+
+impl Parts {
+    /// Leaves: hands leadership over, tells all members, and waits to be removed from raft. Returns
+    /// one line for each step.
+    ///
+    /// # Errors
+    /// Without `force`: the remaining voters would have no majority; nothing has happened then. Or
+    /// the server has left, but is still a voter.
+    pub(crate) async fn leave(&self, force: bool) -> Result<Vec<String>, NodeError> {
+        if !force {
+            self.check_rest().await?;
+        }
+        info!(target: "agent", is_server = self.raft.is_some(), "starting leave");
+        self.why.leave();
+        let mut failed = None;
+        if let Some(raft) = &self.raft {
+            self.hand_over(raft, &mut failed).await;
+        }
+        self.why.tell("telling the others".to_owned());
+        self.gossip.leave().await;
+        self.why.tell("gone from the gossip".to_owned());
+        let is_out = self.wait_until_removed(failed).await;
+        if is_out {
+            self.remember_leave().await;
+        }
+        // If the receiver is gone, the agent is already stopping.
+        let _already_ending = self.end.try_send(End::Left);
+        if is_out || force {
+            return Ok(self.why.stages());
+        }
+        Err(NodeError::Failed(format!(
+            "it has left, but was not removed as voter within {} s: start it again, or take it out by \
+             `quorate operator raft remove-peer` at a server that has a leader",
+            PATIENCE.as_secs()
+        )))
+    }
+
+    /// Refuses the leave if the remaining servers would have no living majority.
+    async fn check_rest(&self) -> Result<(), NodeError> {
+        let Some(raft) = &self.raft else {
+            return Ok(());
+        };
+        let servers = servers(&self.gossip.members());
+        let servers = self.answering(servers, raft.status().id).await;
+        let status = raft.status();
+        let breaks = breaks_quorum(status.id, &peers(&status), &servers);
+        breaks.map_or(Ok(()), |breaks| {
+            warn!(target: "agent.server", error = %breaks, "leave refused");
+            Err(NodeError::Failed(breaks.to_string()))
+        })
+    }
+
+    /// The servers, with those marked as failed that gossip sees as alive but that do not answer.
+    /// Gossip keeps a hanging process for ten seconds, and does not notice a closed server port.
+    async fn answering(&self, servers: Vec<Server>, own: RaftId) -> Vec<Server> {
+        let asked = servers.into_iter().map(|mut server| async move {
+            if server.status == MemberStatus::Alive && server.raft_id != own {
+                let answer = self
+                    .router
+                    .ask_at(server.addr, &Request::Leader, ANSWER_WITHIN)
+                    .await;
+                if answer.is_none() {
+                    server.status = MemberStatus::Failed;
+                }
+            }
+            server
+        });
+        join_all(asked).await
+    }
+
+    /// Hands leadership over, if this server leads. After a failure it pauses before the next
+    /// attempt. Each reason is logged once.
+    async fn hand_over(&self, raft: &Raft, failed: &mut NotHandedOver) {
+        if !raft.status().is_leader() || raft.status().voters().count() < 2 {
+            return;
+        }
+        match failed {
+            Some((at, _)) if at.elapsed() < TRY_AGAIN_AFTER => return,
+            Some(_) => {}
+            None => self.why.tell("handing leadership over".to_owned()),
+        }
+        match raft.step_down(self.heir(&raft.status())).await {
+            Ok(is_settled) => {
+                *failed = None;
+                handed_over(is_settled);
+                self.why.tell("leadership handed over".to_owned());
+            }
+            Err(error) => {
+                let why = chain(&error);
+                let is_known = failed.as_ref().is_some_and(|(_, known)| *known == why);
+                if !is_known {
+                    warn!(target: "agent.server", error = %why, "cannot hand leadership over");
+                    self.why.tell(format!("cannot hand leadership over: {why}"));
+                }
+                *failed = Some((Instant::now(), why));
+            }
+        }
+    }
+
+    /// The next leader: of the voters that stay and answer, the one with the longest log. `None` if
+    /// all other voters are leaving too; then any of them will do.
+    fn heir(&self, status: &Status) -> Option<RaftId> {
+        let servers = servers(&self.gossip.members());
+        let stays = |peer: &&Peer| {
+            let mut alive = servers.iter().filter(|s| s.status == MemberStatus::Alive);
+            peer.is_answering && alive.any(|server| server.raft_id == peer.raft_id)
+        };
+        let peers = peers(status);
+        let others = peers
+            .iter()
+            .filter(|peer| peer.is_voter && peer.raft_id != status.id);
+        let heir = others.filter(stays).max_by_key(|peer| peer.matched)?;
+        Some(heir.raft_id)
+    }
+
+    /// Records the leave, so that the next start does not join the old members unless
+    /// `rejoin_after_leave` is set.
+    async fn remember_leave(&self) {
+        if let Err(error) = self.dir.work(DataDir::store_left).await {
+            warn!(target: "agent", error = %chain(&error), "cannot record the leave; the next start will join the old members again");
+        }
+    }
+
+    /// Waits for a moment until the leader has removed this server from raft, so that the quorum of
+    /// the remaining servers does not count it. Returns whether it was removed, or no server
+    /// remains. It asks the leader, because a removed server is not told.
+    async fn wait_until_removed(&self, mut failed: NotHandedOver) -> bool {
+        let Some(raft) = &self.raft else { return true };
+        let own = raft.status().id;
+        let is_alone = || raft.status().voters().all(|voter| voter.id == own);
+        if is_alone() || raft.status().peer(own).is_none() {
+            return true;
+        }
+        self.why.tell("waiting to be removed as voter".to_owned());
+        let gone = async {
+            while !is_alone() && self.is_in_configuration(own).await {
+                // Another server that leaves may have handed leadership to this one.
+                self.hand_over(raft, &mut failed).await;
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+        };
+        let is_out = tokio::time::timeout(PATIENCE, gone).await.is_ok();
+        if is_out {
+            self.why.tell("removed as voter".to_owned());
+        } else {
+            warn!(target: "agent.server", "failed to leave raft configuration gracefully, timeout");
+            self.why.tell(format!(
+                "not removed as voter within {} s; see `quorate operator raft remove-peer`",
+                PATIENCE.as_secs()
+            ));
+        }
+        is_out
+    }
+
+    async fn is_in_configuration(&self, own: RaftId) -> bool {
+        match self
+            .router
+            .ask(Request::RaftConfiguration { stale: false })
+            .await
+        {
+            Ok(Response::RaftConfiguration(now)) => now.peers.iter().any(|p| p.raft_id == own),
+            _ => true,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! The modules of a running agent, and actions that concern several of them: join by hand, stop.
+
+pub(crate) mod leave;
+pub(crate) mod register;
+pub(crate) mod reload;
+pub(crate) mod service_store;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, watch};
+use tracing::{info, warn};
+
+use crate::agent::End;
+use crate::agent::join::lookup::{Lookup, chain};
+use crate::agent::membership::cluster_id::Membership;
+use crate::agent::membership::conflicts;
+use crate::agent::route::Router;
+use crate::agent::server::bootstrap::Founding;
+use crate::agent::why::{Why, Word};
+use crate::config::Config;
+use crate::datadir::DataDir;
+use crate::gossip::{Gossip, JoinReport};
+use crate::host::Host;
+use crate::http::{NodeError, OWN_ADDRESS};
+use crate::raft::Raft;
+use crate::services::Services;
+use crate::tls::Tls;
+use crate::types::{Address, MemberStatus};
+use reload::Settings;
+
+/// The modules of one agent.
+#[derive(Debug)]
+pub(crate) struct Parts {
+    pub(crate) config: Config,
+    pub(crate) dir: DataDir,
+    pub(crate) membership: Arc<Membership>,
+    pub(crate) gossip: Gossip,
+    pub(crate) router: Arc<Router>,
+    pub(crate) raft: Option<Raft>,
+    pub(crate) founding: Option<Arc<Founding>>,
+    pub(crate) lookup: Lookup,
+    /// The services beside this agent.
+    pub(crate) services: Services,
+    /// Whether this node is in the catalogue.
+    pub(crate) registered: watch::Receiver<bool>,
+    pub(crate) end: mpsc::Sender<End>,
+    /// The current settings. A reload changes some of them, while `config` stays as it was at the
+    /// start.
+    pub(crate) settings: Arc<Settings>,
+    /// Why the agent does not serve.
+    pub(crate) why: Why,
+    /// The reason that a server gave to this client.
+    pub(crate) told: watch::Receiver<Word>,
+    /// The current certificates.
+    pub(crate) tls: Tls,
+    /// The machine's clock, for times that are shown.
+    pub(crate) host: Arc<dyn Host>,
+}
+
+impl Parts {
+    /// Milliseconds since 1970.
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.host.now_ms()
+    }
+
+    /// The state of the bootstrap in one word; `client` on a client.
+    pub(crate) fn founding_state(&self) -> String {
+        if let Some(refused) = conflicts::refusal(&self.gossip) {
+            return refused.reason.code().to_owned();
+        }
+        let is_blank = self.membership.cluster().is_none();
+        if let Some(torn) = conflicts::ambiguity(&self.gossip).filter(|_| is_blank) {
+            return torn.reason.code().to_owned();
+        }
+        match &self.founding {
+            Some(founding) => founding.said().reason.code().to_owned(),
+            None => "client".to_owned(),
+        }
+    }
+
+    /// Joins an address given by an operator. The agent's own address does not count as a join.
+    pub(crate) async fn join_by_hand(&self, address: &str) -> Result<usize, NodeError> {
+        let parsed: Address = address
+            .parse()
+            .map_err(|error| NodeError::Invalid(format!("{error}")))?;
+        let found = self.lookup.address(&parsed).await;
+        let found = found.map_err(|why| {
+            NodeError::Failed(format!("failed to resolve {address}: {}", why.reason))
+        })?;
+        let found = found.addresses;
+        info!(target: "agent", lan_addresses = %listed(&found), "(LAN) joining");
+        let report = self.gossip.join(&found).await;
+        let reached = report.contacted.len();
+        if reached == 0 {
+            let error = if report.failed.is_empty() {
+                format!("{address} {OWN_ADDRESS}")
+            } else {
+                failures(&report)
+            };
+            warn!(target: "agent", number_of_nodes = 0, error = %error, "(LAN) couldn't join");
+            return Err(NodeError::Failed(error));
+        }
+        info!(target: "agent", number_of_nodes = reached, "(LAN) joined");
+        Ok(reached)
+    }
+
+    /// Hands leadership over before a stop. The server stays a voter.
+    pub(crate) async fn before_stop(&self) {
+        self.why.leave();
+        let Some(raft) = &self.raft else { return };
+        if !raft.status().is_leader() || self.alive_servers() < 2 {
+            return;
+        }
+        match raft.step_down(None).await {
+            Ok(is_settled) => handed_over(is_settled),
+            Err(error) => {
+                warn!(target: "agent.server", error = %error, "cannot hand leadership over");
+            }
+        }
+    }
+
+    fn alive_servers(&self) -> usize {
+        let members = self.gossip.members();
+        let alive = members
+            .iter()
+            .filter(|member| member.status == MemberStatus::Alive);
+        alive
+            .filter(|member| member.says.server().is_some())
+            .count()
+    }
+}
+
+/// Logs that another server leads now. See [`Raft::step_down`] for `is_settled`.
+pub(crate) fn handed_over(is_settled: bool) {
+    info!(target: "agent.server", "leadership handed over");
+    if !is_settled {
+        warn!(target: "agent.server", "the next leader did not report whether it has the last writes");
+    }
+}
+
+/// Addresses, in the form of Consul's log.
+pub(crate) fn listed(addresses: &[SocketAddr]) -> String {
+    let texts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
+    format!("[{}]", texts.join(", "))
+}
+
+/// The errors of all addresses, on one line.
+pub(crate) fn failures(report: &JoinReport) -> String {
+    let lines: Vec<String> = report
+        .failed
+        .iter()
+        .map(|(addr, error)| format!("failed to join {addr}: {}{}", chain(error), hint(*addr)))
+        .collect();
+    lines.join("; ")
+}
+
+/// What to write instead, if the port is one of Consul's other ports.
+fn hint(addr: SocketAddr) -> String {
+    let whose = match addr.port() {
+        8300 => "the port for requests to servers",
+        8500 => "the port of the HTTP API",
+        _ => return String::new(),
+    };
+    let right = SocketAddr::new(addr.ip(), 8301);
+    format!(" (that is {whose}; join at {right})")
+}

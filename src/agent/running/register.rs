@@ -1,0 +1,255 @@
+//! Writes this agent's node, services and checks to the catalogue.
+//!
+//! The module `services` decides what is written and when. This module sends it to the servers, and
+//! tells `services` when servers, the leader or the settings have changed.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use rand::RngExt as _;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::agent::protocol::upgrade;
+use crate::agent::protocol::{Request, Response};
+use crate::agent::route::Router;
+use crate::agent::route::local::Local;
+use crate::config::Config;
+use crate::gossip::Gossip;
+use crate::http::{Consistency, Found, NodeError, Read};
+use crate::services::{Catalogue, Services};
+use crate::state::{
+    Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
+};
+use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
+
+/// Pause between checks while this server is not in the raft configuration yet.
+const WELCOME_EVERY: Duration = Duration::from_millis(10);
+/// How long a blocking read of another node waits for a change.
+const LOOK_WITHIN: Duration = Duration::from_mins(5);
+/// When the servers or the leader change, all agents notice at once. Each compares its services
+/// with the catalogue at a random moment within this time, as in Consul.
+const NEWS_WITHIN: Duration = Duration::from_secs(3);
+
+/// The catalogue, as this agent reaches it.
+#[derive(Debug)]
+pub(crate) struct AgentCatalogue {
+    router: Arc<Router>,
+    gossip: Gossip,
+    settings: watch::Receiver<Arc<Config>>,
+    /// Whether the leader refused to write services because an older server could not read them.
+    was_refused: AtomicBool,
+}
+
+impl AgentCatalogue {
+    pub(crate) const fn new(
+        router: Arc<Router>,
+        gossip: Gossip,
+        settings: watch::Receiver<Arc<Config>>,
+    ) -> Self {
+        Self {
+            router,
+            gossip,
+            settings,
+            was_refused: AtomicBool::new(false),
+        }
+    }
+
+    fn record(&self) -> NodeRecord {
+        record(&self.gossip.own(), &self.settings.borrow().node_meta)
+    }
+
+    /// An agent that is leaving must not add itself again.
+    fn is_leaving(&self) -> bool {
+        let own = self.gossip.own().node_id;
+        let members = self.gossip.members();
+        let own = members.iter().find(|member| member.says.node_id == own);
+        own.is_some_and(|own| matches!(own.status, MemberStatus::Leaving | MemberStatus::Left))
+    }
+
+    async fn ask(&self, query: Query, newer_than: Option<u64>) -> Result<Found, NodeError> {
+        let read = Read {
+            query,
+            consistency: Consistency::Default,
+            min_index: newer_than,
+            wait: LOOK_WITHIN,
+        };
+        match self.router.ask(Request::Read(read)).await? {
+            Response::Found(found) => Ok(found),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn write(&self, command: Command) -> Result<Applied, NodeError> {
+        match self.router.ask(Request::Write(command)).await? {
+            Response::Written(applied) => Ok(applied),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Writes only the node, in the format of version 0.1, unless the catalogue has it already.
+    async fn enter_node(&self) -> Result<(), NodeError> {
+        let record = self.record();
+        let name = record.name.to_string();
+        if let Answer::Nodes(nodes) = self.ask(Query::Node { name }, None).await?.answer
+            && nodes.iter().any(|node| node.record == record)
+        {
+            return Ok(());
+        }
+        self.write(Command::RegisterNode(record)).await.map(drop)
+    }
+}
+
+fn unexpected() -> NodeError {
+    NodeError::Failed("a server answered something else than was asked".to_owned())
+}
+
+impl Catalogue for AgentCatalogue {
+    fn node(&self) -> NodeInfo {
+        let tagged = &self.settings.borrow().tagged_addresses;
+        tagged_node(self.record(), tagged)
+    }
+
+    fn agents(&self) -> usize {
+        self.gossip.members().len()
+    }
+
+    fn ready(&self) -> BoxFuture<'_, ()> {
+        async {
+            self.router.servers_known().await;
+            while !self.router.is_welcome() || self.is_leaving() {
+                sleep(WELCOME_EVERY).await;
+            }
+        }
+        .boxed()
+    }
+
+    fn look(
+        &self,
+        node: String,
+        newer_than: Option<u64>,
+    ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
+        async move {
+            let found = self.ask(Query::NodeItems { node }, newer_than).await;
+            let found = found.map_err(|error| error.to_string())?;
+            match found.answer {
+                Answer::NodeItems(items) => Ok((found.index, items)),
+                _ => Err(unexpected().to_string()),
+            }
+        }
+        .boxed()
+    }
+
+    fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
+        async move {
+            let written = self.write(command).await.map_err(|error| error.to_string());
+            if let Err(why) = &written
+                && why.starts_with(upgrade::TOO_OLD)
+            {
+                self.was_refused.store(true, Ordering::Relaxed);
+            }
+            written
+        }
+        .boxed()
+    }
+
+    fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>> {
+        async {
+            let was_refused = self.was_refused.swap(false, Ordering::Relaxed);
+            if !was_refused && !upgrade::has_older(&self.gossip.members()) {
+                return Ok(false);
+            }
+            let entered = self.enter_node().await;
+            entered.map(|()| true).map_err(|error| error.to_string())
+        }
+        .boxed()
+    }
+}
+
+/// Tells `services` when to compare with the catalogue again, and passes on service definitions
+/// after a reload.
+pub(crate) async fn tell_news(
+    services: Services,
+    router: Arc<Router>,
+    gossip: Gossip,
+    mut settings: watch::Receiver<Arc<Config>>,
+) {
+    let servers = || {
+        let mut servers: Vec<SocketAddr> = router.servers();
+        servers.sort_unstable();
+        servers
+    };
+    let leader = || router.local().and_then(Local::leader);
+    let mut members = gossip.watch();
+    let mut known = (servers(), leader());
+    loop {
+        let other_leader = async {
+            match router.local() {
+                Some(local) => local.leader_changed(known.1).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            Ok(()) = settings.changed() => {
+                let now = Arc::clone(&settings.borrow_and_update());
+                let definitions = &now.definitions;
+                services.take_files(&definitions.services, &definitions.checks).await;
+                services.look_again();
+                continue;
+            }
+            Ok(()) = members.changed() => {}
+            () = other_leader => {}
+            else => return,
+        }
+        let now = (servers(), leader());
+        if now != known {
+            known = now;
+            let pause = NEWS_WITHIN.mul_f64(rand::rng().random());
+            sleep(pause).await;
+            services.look_again();
+        }
+    }
+}
+
+/// The configured metadata of the node, with the entries that Consul adds.
+pub(crate) fn node_meta(meta: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut all = meta.clone();
+    all.insert("consul-network-segment".to_owned(), String::new());
+    all.insert("consul-version".to_owned(), CONSUL_VERSION.to_owned());
+    all
+}
+
+/// This agent's node in the format of version 0.1.
+fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
+    NodeRecord {
+        id: says.node_id,
+        name: says.name.clone(),
+        address: says.gossip_addr.ip(),
+        datacenter: says.datacenter.to_string(),
+        meta: node_meta(meta).into_iter().collect(),
+    }
+}
+
+/// This agent's node with everything that the catalogue shows. `tagged` are addresses beside the
+/// advertised one.
+fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInfo {
+    let entry = NodeEntry {
+        record,
+        create_index: 0,
+        modify_index: 0,
+    };
+    let mut info = CatalogNode::from(entry).info;
+    info.tagged_addresses.extend(tagged.clone());
+    info
+}
+
+/// This agent's node at the start.
+pub(crate) fn own_node(gossip: &Gossip, config: &Config) -> NodeInfo {
+    let record = record(&gossip.own(), &config.node_meta);
+    tagged_node(record, &config.tagged_addresses)
+}

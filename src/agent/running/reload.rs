@@ -1,0 +1,155 @@
+//! Reloads the settings without a restart, as far as possible.
+//!
+//! A configuration with mistakes changes nothing. Settings that need a restart are named in the
+//! log; Consul ignores them silently.
+
+use std::fmt;
+use std::sync::Arc;
+
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot, watch};
+use tracing::{error, info, warn};
+
+use crate::agent::membership::gossip_keys;
+use crate::config::{Config, HttpConfig, LogLevel, Setting};
+use crate::gossip::{Gossip, Keys};
+use crate::tls::Tls;
+
+/// How a running agent reads its settings again, and where the log level is set.
+pub struct Reload {
+    /// Reads all sources of settings again. The error names every mistake.
+    pub load: Box<dyn Fn() -> Result<Config, String> + Send + Sync>,
+    /// Sets the log level.
+    pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
+}
+
+impl fmt::Debug for Reload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reload").finish_non_exhaustive()
+    }
+}
+
+/// How many reload requests may wait. Requests that arrive during a reload are answered together by
+/// the next one. Chosen: somewhat more than the connections to the API that one address may have.
+pub(crate) const WISHES_MAX: usize = 256;
+
+/// A reload request, with the channel for its result.
+pub(crate) type Wish = oneshot::Sender<Result<(), String>>;
+
+/// The current settings, and the queue of reload requests.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    now: watch::Sender<Arc<Config>>,
+    wishes: mpsc::Sender<Wish>,
+    tls: Tls,
+    /// The certificates of the API.
+    https: Tls,
+    gossip: Gossip,
+}
+
+impl Settings {
+    /// Starts with the given settings, and with the certificates of the server port and of the API.
+    /// Returns the receiver for reload requests.
+    pub(crate) fn new(
+        config: Config,
+        (tls, https): (Tls, Tls),
+        gossip: Gossip,
+    ) -> (Self, mpsc::Receiver<Wish>) {
+        let (wishes, arrive) = mpsc::channel(WISHES_MAX);
+        let now = watch::Sender::new(Arc::new(config));
+        let settings = Self {
+            now,
+            wishes,
+            tls,
+            https,
+            gossip,
+        };
+        (settings, arrive)
+    }
+
+    /// The current settings.
+    pub(crate) fn now(&self) -> Arc<Config> {
+        Arc::clone(&self.now.borrow())
+    }
+
+    /// Reports changes of the settings.
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Config>> {
+        self.now.subscribe()
+    }
+
+    /// Requests a reload and waits for its result.
+    ///
+    /// # Errors
+    /// Every mistake in the settings; or too many requests are waiting; or this agent was embedded
+    /// without a way to reload.
+    pub(crate) async fn wish(&self) -> Result<(), String> {
+        let (done, told) = oneshot::channel();
+        let nobody = || "this agent was started by a program that does not reload".to_owned();
+        self.wishes.try_send(done).map_err(|error| match error {
+            TrySendError::Full(_) => "busy: too many wait for a reload, ask again".to_owned(),
+            TrySendError::Closed(_) => nobody(),
+        })?;
+        told.await.map_err(|_ended| nobody())?
+    }
+
+    /// Reads the settings again and applies those that do not need a restart. Certificates are
+    /// always read again, even if their settings have not changed.
+    ///
+    /// # Errors
+    /// Every mistake in the settings, or the file that cannot be used. Nothing is applied then.
+    pub(crate) fn reload(&self, reload: &Reload) -> Result<(), String> {
+        let (next, keys) = self.read(reload).inspect_err(|mistakes| {
+            error!(target: "agent", error = mistakes, "settings not reloaded, the old ones stay");
+        })?;
+        let before = self.now();
+        let is_switched = gossip_keys::are_switched(&before, &next);
+        let is_taken = |one: &&'static Setting| one.is_reloaded && !(is_switched && is_key(one));
+        let changed = before.differences(&next);
+        let (taken, left): (Vec<_>, Vec<_>) = changed.into_iter().partition(is_taken);
+        if !left.is_empty() {
+            warn!(target: "agent", settings = names(&left), "changed settings need a restart");
+        }
+        (reload.set_log_level)(next.log_level);
+        let mut now = Config {
+            log_level: next.log_level,
+            node_meta: next.node_meta,
+            definitions: next.definitions,
+            tls: next.tls,
+            http: HttpConfig {
+                max_conns_per_client: next.http.max_conns_per_client,
+                ..before.http.clone()
+            },
+            ..(*before).clone()
+        };
+        if let Some(keys) = keys.filter(|_| taken.iter().any(|one| is_key(one))) {
+            gossip_keys::renew(&self.gossip, keys);
+            (now.encrypt, now.encrypt_accept) = (next.encrypt, next.encrypt_accept);
+        }
+        self.now.send_replace(Arc::new(now));
+        info!(target: "agent", settings = names(&taken), "settings reloaded");
+        Ok(())
+    }
+
+    /// Reads settings, keys and certificates. The new certificates are used only if everything is
+    /// valid.
+    fn read(&self, reload: &Reload) -> Result<(Config, Option<Keys>), String> {
+        let next = (reload.load)()?;
+        let keys = gossip_keys::of(&next).map_err(|mistake| mistake.to_string())?;
+        let https = Tls::load(&next.tls_of_https());
+        let https = https.map_err(|mistake| mistake.to_string())?;
+        let tls = self.tls.reload(&next.tls_of_rpc());
+        tls.map_err(|mistake| mistake.to_string())?;
+        self.https.take(&https);
+        Ok((next, keys))
+    }
+}
+
+/// Whether this setting is a gossip key.
+fn is_key(setting: &Setting) -> bool {
+    matches!(setting.key, "encrypt" | "encrypt_accept")
+}
+
+fn names(settings: &[&'static Setting]) -> String {
+    let names: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
+    names.join(", ")
+}

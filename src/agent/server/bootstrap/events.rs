@@ -1,0 +1,50 @@
+//! Events that may change a bootstrap decision: members, sources, and raft's first commit.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::Rooms;
+use crate::agent::membership::evidence::Evidence;
+use crate::raft::StatusWatch;
+use crate::types::Member;
+
+/// Watches all facts that report their changes, so that no change between a decision and the
+/// following wait is missed.
+#[derive(Debug)]
+pub(super) struct Events {
+    members: watch::Receiver<Arc<[Member]>>,
+    evidence: watch::Receiver<Evidence>,
+    raft: StatusWatch,
+    had_committed: bool,
+}
+
+impl Events {
+    pub(super) fn new(rooms: &Rooms) -> Self {
+        Self {
+            members: rooms.gossip.watch(),
+            evidence: rooms.evidence.clone(),
+            raft: rooms.raft.watch_status(),
+            had_committed: false,
+        }
+    }
+
+    /// Marks everything that has happened so far as seen. Call it before reading the facts.
+    pub(super) fn mark(&mut self) {
+        self.members.mark_unchanged();
+        self.evidence.mark_unchanged();
+        self.had_committed = self.raft.status().commit.is_some();
+    }
+
+    /// Returns at the first change after the mark.
+    pub(super) async fn next(&mut self) {
+        let had_committed = self.had_committed;
+        // A closed channel means that the agent is stopping. Then only the timer wakes the loop.
+        tokio::select! {
+            Ok(()) = self.members.changed() => {}
+            Ok(()) = self.evidence.changed() => {}
+            Ok(_) = self.raft.wait_for(|status| status.commit.is_some() != had_committed) => {}
+            else => std::future::pending().await,
+        }
+    }
+}

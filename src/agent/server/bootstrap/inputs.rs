@@ -1,0 +1,48 @@
+//! The inputs of the bootstrap driver: this server's settings, the modules that it uses, and its
+//! errors.
+
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, watch};
+
+use crate::agent::End;
+use crate::agent::membership::cluster_id::Membership;
+use crate::agent::membership::evidence::Evidence;
+use crate::bootstrap::{self, Server};
+use crate::datadir::DataDirError;
+use crate::gossip::Gossip;
+use crate::raft::{Raft, RaftError};
+use crate::rpc::Pool;
+
+/// This server's identity and its settings for the bootstrap.
+#[derive(Debug, Clone)]
+pub(crate) struct Terms {
+    /// Its ids and address.
+    pub(crate) server: Server,
+    /// `bootstrap_expect`, `-bootstrap` or neither.
+    pub(crate) expectation: bootstrap::Expectation,
+    /// `bootstrap_safety`.
+    pub(crate) safety: bootstrap::Safety,
+}
+
+/// The modules that the bootstrap needs.
+#[derive(Debug, Clone)]
+pub(crate) struct Rooms {
+    pub(crate) raft: Raft,
+    pub(crate) gossip: Gossip,
+    pub(crate) pool: Pool,
+    pub(crate) membership: Arc<Membership>,
+    pub(crate) evidence: watch::Receiver<Evidence>,
+    pub(crate) end: mpsc::Sender<End>,
+}
+
+/// Why a step of the bootstrap failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FoundingError {
+    /// The record could not be written. Nothing that depends on it was sent.
+    #[error("write the bootstrap record")]
+    Disk(#[source] DataDirError),
+    /// Raft did not accept its first entry.
+    #[error("initialize raft")]
+    Raft(#[source] RaftError),
+}

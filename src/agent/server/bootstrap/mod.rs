@@ -1,0 +1,393 @@
+//! Carries out the bootstrap protocol: collects facts, asks the rules of
+//! [`bootstrap`](crate::bootstrap), writes their answer to disk before any other server sees it,
+//! and acts on it.
+//!
+//! It contains no rules. What it adds is time: how long an answer is current, how long a proposal
+//! may take, and when it is overdue.
+
+mod abandon;
+mod admission;
+mod callers;
+mod events;
+mod facts;
+mod inputs;
+mod leader_port;
+mod ledger;
+mod messages;
+mod progress;
+mod quorum;
+mod round;
+mod unheard;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Notify, watch};
+use tracing::{debug, info, warn};
+
+use crate::agent::End;
+use crate::agent::membership::conflicts;
+use crate::bootstrap::{
+    self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Seat, Speech,
+};
+use crate::types::{ClusterId, NodeId, RaftId, Reason};
+use crate::why::{self, Said};
+
+use callers::Callers;
+use events::Events;
+use facts::Heard;
+pub(crate) use inputs::{FoundingError, Rooms, Terms};
+use leader_port::LeaderPort;
+pub(crate) use ledger::{Book, RECORD};
+use unheard::Unheard;
+
+/// How long a server may take to report its standing. Chosen: a hundred round trips within a
+/// datacenter, and a busy disk.
+const ASK_DEADLINE: Duration = Duration::from_secs(1);
+/// How often the facts are checked when no event reports a change.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// How long `-bootstrap` waits for the first answers of its join sources.
+const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
+/// Pause after a disk or raft error, to keep the log short.
+const ERROR_PAUSE: Duration = Duration::from_secs(1);
+
+/// The bootstrap protocol of one server.
+#[derive(Debug)]
+pub(crate) struct Founding {
+    terms: Terms,
+    rooms: Rooms,
+    book: Mutex<Book>,
+    speech: watch::Receiver<Option<Speech>>,
+    heard: std::sync::Mutex<Heard>,
+    /// Whether every source has answered or timed out once.
+    sources_heard: watch::Sender<bool>,
+    said: watch::Sender<Said>,
+    /// The state of the bootstrap for programs; `None` once there is a cluster.
+    stands: watch::Sender<Option<why::Founding>>,
+    callers: Callers,
+    unheard: Unheard,
+    leader_port: LeaderPort,
+    changed: Notify,
+}
+
+impl Founding {
+    pub(crate) fn new(terms: Terms, rooms: Rooms, book: Book) -> Self {
+        Self {
+            terms,
+            rooms,
+            speech: book.speech(),
+            book: Mutex::new(book),
+            heard: std::sync::Mutex::default(),
+            sources_heard: watch::Sender::new(false),
+            said: watch::Sender::new(messages::starting()),
+            stands: watch::Sender::new(None),
+            callers: Callers::default(),
+            unheard: Unheard::new(),
+            leader_port: LeaderPort::default(),
+            changed: Notify::new(),
+        }
+    }
+
+    /// The state of the bootstrap in words.
+    pub(crate) fn said(&self) -> Said {
+        self.said.borrow().clone()
+    }
+
+    /// Reports the state of the bootstrap when it changes.
+    pub(crate) fn watch(&self) -> watch::Receiver<Said> {
+        self.said.subscribe()
+    }
+
+    /// The state of the bootstrap for programs; `None` once there is a cluster.
+    pub(crate) fn stands(&self) -> watch::Receiver<Option<why::Founding>> {
+        self.stands.subscribe()
+    }
+
+    /// The servers that have called this server's port.
+    pub(crate) const fn callers(&self) -> &Callers {
+        &self.callers
+    }
+
+    /// Answers another server. A promise is on disk before this returns.
+    pub(crate) async fn answer(
+        &self,
+        from: NodeId,
+        message: &Message,
+    ) -> Result<Answer, FoundingError> {
+        self.callers.note(from);
+        let mut book = self.book.lock().await;
+        let step = bootstrap::answer(&self.view(&book), message);
+        if let Some(next) = step.write {
+            self.log_promise(from, &next);
+            let written = self.write(&mut book, next).await;
+            written.inspect_err(|error| {
+                warn!(target: "agent.server", error = %crate::agent::chain(error),
+                    "cannot record the answer to a bootstrap proposal; not answering");
+            })?;
+        }
+        Ok(step.answer)
+    }
+
+    /// Runs the protocol until this server is in a cluster. From then on, reports whether the
+    /// cluster can elect a leader.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let founding = async {
+            self.hear_sources().await;
+            Arc::clone(&self).found().await;
+        };
+        let hearing = async {
+            conflicts::sources_heard(self.rooms.evidence.clone()).await;
+            self.sources_heard.send_replace(true);
+        };
+        let ports = async { tokio::join!(self.watch_port(), self.watch_leader_port()) };
+        tokio::join!(founding, hearing, self.hear_raft(), ports);
+    }
+
+    /// Removes the marker once raft has written to this disk: from then on an empty log is a lost
+    /// log.
+    async fn hear_raft(&self) {
+        self.rooms.raft.has_spoken().await;
+        if let Err(error) = self.book.lock().await.note_spoken().await {
+            warn!(target: "agent.server", error = %crate::agent::chain(&error),
+                "cannot remove the marker of an empty raft log; the next start will");
+        }
+    }
+
+    async fn found(self: Arc<Self>) {
+        let mut failures = 0_u32;
+        let mut events = Events::new(&self.rooms);
+        loop {
+            events.mark();
+            let decision = {
+                let view = self.view(&*self.book.lock().await);
+                let decision = bootstrap::decide(&view);
+                self.stand(&view, &decision);
+                decision
+            };
+            let serving = match decision {
+                Decision::Serve(cluster) => Some(cluster),
+                _ => None,
+            };
+            match self.perform(decision, &mut failures, &mut events).await {
+                Ok(()) => {
+                    if let Some(cluster) = serving {
+                        return self.watch_quorum(cluster).await;
+                    }
+                }
+                Err(error) => {
+                    warn!(target: "agent.server", error = %crate::agent::chain(&error),
+                        "cannot carry out the bootstrap step, will retry");
+                    tokio::time::sleep(ERROR_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// With `-bootstrap`, this server creates a cluster without asking others, so it first waits
+    /// for what its sources lead to. If a cluster is found, the server joins it. Servers that do
+    /// not answer in time are ignored.
+    async fn hear_sources(&self) {
+        if self.terms.expectation != bootstrap::Expectation::Alone {
+            return;
+        }
+        let mut evidence = self.rooms.evidence.clone();
+        let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
+        let _heard_or_late = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
+    }
+
+    async fn perform(
+        &self,
+        decision: Decision,
+        failures: &mut u32,
+        events: &mut Events,
+    ) -> Result<(), FoundingError> {
+        match decision {
+            Decision::Write { ledger, change } => self.record(ledger, change).await?,
+            Decision::Initialize(proposal) => self.initialize(&proposal).await?,
+            Decision::Ask(questions) => self.ask(questions).await,
+            Decision::Propose(draft) => self.propose(draft, failures).await?,
+            Decision::Wipe(cluster) => self.wipe(cluster).await,
+            Decision::Join(cluster) => {
+                let gossip = &self.rooms.gossip;
+                let said = conflicts::absence(gossip, cluster);
+                let said = said.unwrap_or_else(|| messages::joining(cluster, &gossip.members()));
+                self.wait(said, events).await;
+            }
+            Decision::Serve(cluster) => {
+                // The process may have crashed between writing the two records.
+                self.rooms
+                    .membership
+                    .enter(cluster)
+                    .await
+                    .map_err(FoundingError::Disk)?;
+                self.say(messages::formed(cluster));
+            }
+            Decision::Wait(waiting) => self.wait(messages::waiting(&waiting), events).await,
+        }
+        Ok(())
+    }
+
+    /// Writes what a rule decided, if the rule still decides the same: the facts may have changed
+    /// while the ledger was not locked.
+    async fn record(&self, ledger: Ledger, change: Change) -> Result<(), FoundingError> {
+        let mut book = self.book.lock().await;
+        let decided = Decision::Write {
+            ledger: ledger.clone(),
+            change,
+        };
+        if bootstrap::decide(&self.view(&book)) == decided {
+            log_change(change);
+            self.write(&mut book, ledger).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives raft its first entry, which lists the members. Raft then elects a leader at once.
+    async fn initialize(&self, proposal: &Proposal) -> Result<(), FoundingError> {
+        let members = proposal.members.iter().map(round::as_voter).collect();
+        let raft = &self.rooms.raft;
+        raft.initialize(members)
+            .await
+            .map_err(FoundingError::Raft)?;
+        // Raft reports its new state a moment later. Until then the rules would decide the same
+        // again.
+        let mut status = raft.watch_status();
+        let shown = status.wait_for(|status| status.last_log.is_some()).await;
+        shown.map(drop).map_err(FoundingError::Raft)
+    }
+
+    /// Ends this run of the agent; the next one deletes the raft state before it opens it.
+    async fn wipe(&self, cluster: ClusterId) {
+        warn!(target: "agent.server", cluster_id = %cluster,
+            "the bootstrap proposal failed; restarting with empty raft state");
+        let _already_ending = self.rooms.end.try_send(End::Restart);
+        std::future::pending::<()>().await;
+    }
+
+    /// Writes the ledger to disk, then publishes the change.
+    async fn write(&self, book: &mut Book, next: Ledger) -> Result<(), FoundingError> {
+        let is_entering = next.cluster().is_some() && book.ledger().cluster().is_none();
+        if is_entering && self.raft_state() == bootstrap::Raft::Pristine {
+            book.note_unspoken().await.map_err(FoundingError::Disk)?;
+        }
+        book.write(next).await.map_err(FoundingError::Disk)?;
+        if let Some(cluster) = book.ledger().cluster() {
+            self.rooms
+                .membership
+                .enter(cluster)
+                .await
+                .map_err(FoundingError::Disk)?;
+        }
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    /// Asks these servers at the same time, and records their answers or their silence.
+    async fn ask(&self, questions: Vec<Question>) {
+        let asked = questions.into_iter().map(|question| async move {
+            let message = match &question.about {
+                Some(proposal) => Message::AskAbout(proposal.clone()),
+                None => Message::Ask,
+            };
+            let answer = round::send(&self.rooms.pool, &question.to, message, ASK_DEADLINE).await;
+            (question, answer)
+        });
+        let answers = futures_util::future::join_all(asked).await;
+        let members = self.rooms.gossip.members();
+        let mut heard = facts::lock(&self.heard);
+        heard.forget_strangers(&members);
+        for (question, answer) in answers {
+            heard.note(&question, answer);
+        }
+    }
+
+    /// Publishes the state of the bootstrap for programs. While the rules only ask for more facts,
+    /// the state stays as it is.
+    fn stand(&self, view: &bootstrap::View, decision: &Decision) {
+        if matches!(decision, Decision::Ask(_)) {
+            return;
+        }
+        let next = progress::stand(view, decision);
+        self.stands.send_if_modified(|now| {
+            let is_news = *now != next;
+            *now = next;
+            is_news
+        });
+    }
+
+    /// Publishes the state of the bootstrap in words. The reason of the agent as a whole is chosen
+    /// elsewhere.
+    fn say(&self, said: Said) {
+        self.said.send_if_modified(|now| {
+            if *now == said {
+                return false;
+            }
+            // People and scripts wait for this line, which is Consul's.
+            let is_alone = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
+            if now.reason == Reason::Starting && is_alone.contains(&said.reason) {
+                warn!(target: "agent.server.raft", reason = %said.reason, detail = said.line,
+                    "no known peers, aborting election");
+            } else {
+                debug!(target: "agent.server", reason = %said.reason, detail = said.line,
+                    "bootstrap");
+            }
+            *now = said;
+            true
+        });
+    }
+
+    /// Reports why the server waits, and waits until a fact may have changed since `events` was
+    /// marked.
+    async fn wait(&self, said: Said, events: &mut Events) {
+        self.say(said);
+        tokio::select! {
+            () = self.changed.notified() => {}
+            () = events.next() => {}
+            () = tokio::time::sleep(LOOK_EVERY) => {}
+        }
+    }
+
+    /// Logs a promise in the way in which Consul logs the attempt: every member of the new cluster
+    /// does.
+    fn log_promise(&self, from: NodeId, next: &Ledger) {
+        let Seat::Promised {
+            proposal,
+            refused: false,
+        } = next.seat()
+        else {
+            return;
+        };
+        if proposal.has(self.terms.server.raft_id) {
+            let nodes = round::listed(proposal);
+            info!(target: "agent.server", proposer = %from, "Attempting bootstrap with nodes: {nodes}");
+        }
+    }
+}
+
+fn log_change(change: Change) {
+    match change {
+        Change::Heard(cluster) => {
+            info!(target: "agent.server", cluster_id = %cluster,
+                "existing cluster found, disabling bootstrap mode");
+        }
+        Change::Committed(cluster) => {
+            info!(target: "agent.server", cluster_id = %cluster, "new cluster created");
+        }
+        Change::Refused(cluster) => {
+            warn!(target: "agent.server", cluster_id = %cluster,
+                "the proposer of the new cluster does not answer; refusing its proposal");
+        }
+        Change::Lifted(cluster) => {
+            info!(target: "agent.server", cluster_id = %cluster,
+                "the new cluster exists after all; accepting its messages");
+        }
+        Change::Released(cluster) => {
+            warn!(target: "agent.server", cluster_id = %cluster,
+                "the proposal failed; this server is free for another one");
+        }
+    }
+}
+
+/// Answers by the raft id of the server.
+type ByDisk<T> = BTreeMap<RaftId, T>;

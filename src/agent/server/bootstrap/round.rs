@@ -1,0 +1,158 @@
+//! One bootstrap proposal from its first message to its end.
+
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use rand::RngExt as _;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{info, warn};
+
+use super::{ASK_DEADLINE, Founding, FoundingError, facts};
+use crate::agent::protocol::{self, Envelope, Request, Response};
+use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
+use crate::raft::Peer;
+use crate::rpc::Pool;
+use crate::types::{ClusterId, RaftId};
+
+/// How long a proposal may take. Chosen: a hundred round trips and a synced write on a slow disk.
+const ROUND_LIMIT: Duration = Duration::from_secs(2);
+/// Longest random pause after the first failed proposal. It doubles with each further one.
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+/// Upper limit of that pause.
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+impl Founding {
+    /// Proposes a cluster, collects and counts the answers, and creates the cluster or gives up.
+    /// Everything is on disk before it is sent.
+    pub(super) async fn propose(
+        &self,
+        draft: Draft,
+        failures: &mut u32,
+    ) -> Result<(), FoundingError> {
+        let cluster = ClusterId::random(rand::random());
+        let mut tally = {
+            let mut book = self.book.lock().await;
+            let Some((ledger, tally)) = Tally::begin(&self.view(&book), draft, cluster) else {
+                return Ok(());
+            };
+            self.write(&mut book, ledger).await?;
+            tally
+        };
+        let nodes = listed(tally.proposal());
+        info!(target: "agent.server", cluster_id = %cluster,
+            "Attempting bootstrap with nodes: {nodes}");
+        if self.count(&mut tally).await? {
+            *failures = 0;
+            return Ok(());
+        }
+        *failures = failures.saturating_add(1);
+        let most = BACKOFF_MIN
+            .saturating_mul(2_u32.saturating_pow(*failures))
+            .min(BACKOFF_MAX);
+        let pause = rand::rng().random_range(Duration::ZERO..=most);
+        sleep(pause).await;
+        Ok(())
+    }
+
+    /// Collects answers until there is a verdict; true if the cluster was created.
+    async fn count(&self, tally: &mut Tally) -> Result<bool, FoundingError> {
+        let until = Instant::now() + ROUND_LIMIT;
+        let message = Message::Prepare(tally.proposal().clone());
+        let asked = tally.asked().to_vec();
+        let mut answers: FuturesUnordered<_> = asked
+            .iter()
+            .map(|server| send(&self.rooms.pool, server, message.clone(), ROUND_LIMIT))
+            .collect();
+        loop {
+            if let Some(founded) = self.close(tally, false).await? {
+                return Ok(founded);
+            }
+            match timeout_at(until, answers.next()).await {
+                Ok(Some(Some(answer))) => {
+                    facts::lock(&self.heard).note_standing(answer.from, Some(answer.standing));
+                    tally.hear(&answer);
+                }
+                Ok(Some(None)) => {}
+                Ok(None) | Err(_) => return Ok(self.close(tally, true).await?.unwrap_or(false)),
+            }
+        }
+    }
+
+    /// Acts on the verdict, if there is one; true if the cluster was created.
+    async fn close(&self, tally: &Tally, is_over: bool) -> Result<Option<bool>, FoundingError> {
+        let mut book = self.book.lock().await;
+        let view = self.view(&book);
+        let verdict = if is_over {
+            tally.time_out(&view)
+        } else {
+            tally.verdict(&view)
+        };
+        match verdict {
+            Verdict::Pending => Ok(None),
+            Verdict::Gone => Ok(Some(false)),
+            Verdict::Found(ledger) => {
+                self.write(&mut book, ledger).await?;
+                Ok(Some(true))
+            }
+            Verdict::Abort { ledger, why } => {
+                self.write(&mut book, ledger).await?;
+                drop(book);
+                warn!(target: "agent.server", reason = %why, "bootstrap attempt aborted");
+                self.tell_over(tally).await;
+                Ok(Some(false))
+            }
+        }
+    }
+
+    /// Releases the servers that promised. A server that misses the message asks the other members
+    /// later.
+    async fn tell_over(&self, tally: &Tally) {
+        let message = Message::Over(tally.proposal().ballot);
+        let told = tally
+            .asked()
+            .iter()
+            .map(|server| send(&self.rooms.pool, server, message.clone(), ASK_DEADLINE));
+        futures_util::future::join_all(told).await;
+    }
+}
+
+/// Sends a bootstrap message; `None` if there is no answer for any reason.
+pub(super) async fn send(
+    pool: &Pool,
+    to: &Server,
+    message: Message,
+    deadline: Duration,
+) -> Option<Answer> {
+    let envelope = Envelope {
+        is_last_hop: true,
+        request: Request::Founding(message),
+    };
+    let payload = protocol::encode(&envelope).ok()?;
+    let call = pool.call(to.rpc_addr, payload, deadline);
+    let answer = timeout(deadline, call).await.ok()?.ok()?;
+    match protocol::decode(&answer) {
+        Ok(Response::Founding(answer)) => Some(answer),
+        _ => None,
+    }
+}
+
+/// The members' addresses, in the form of Consul's log.
+pub(super) fn listed(proposal: &Proposal) -> String {
+    let nodes: Vec<String> = proposal
+        .members
+        .iter()
+        .map(|member| member.rpc_addr.to_string())
+        .collect();
+    format!("[{}]", nodes.join(" "))
+}
+
+/// The entry of this member in raft's configuration.
+pub(super) fn as_voter(server: &Server) -> (RaftId, Peer) {
+    let peer = Peer {
+        node_id: server.node_id,
+        name: server.name.to_string(),
+        rpc_addr: server.rpc_addr,
+    };
+    (server.raft_id, peer)
+}

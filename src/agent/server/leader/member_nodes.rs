@@ -1,0 +1,169 @@
+//! The leader writes the members of gossip to the catalogue: for each member the check
+//! `serfHealth`, and for servers the service `consul`.
+//!
+//! Agents write the other parts of their node themselves. Sessions and DNS depend on this check.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use crate::raft::Raft;
+use crate::state::{Command, NodeInfo, Registration, SERF_HEALTH, State};
+use crate::types::{Check, Health, Member, MemberStatus, ServerRole, Service};
+
+/// Name and id of the service that every server has.
+const CONSUL: &str = "consul";
+
+/// Pause after a failed write to the catalogue.
+const REST_AFTER: Duration = Duration::from_secs(10);
+
+/// Keeps the catalogue in line with the member list while this server leads.
+#[derive(Debug, Default)]
+pub(crate) struct Enrolment {
+    failed_at: Option<Instant>,
+}
+
+impl Enrolment {
+    /// Writes everything that the catalogue lacks, in one log entry.
+    pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
+        if self.failed_at.is_some_and(|at| at.elapsed() < REST_AFTER) {
+            return;
+        }
+        let missing = missing(members, &raft.state());
+        if missing.is_empty() {
+            return;
+        }
+        for registration in &missing {
+            tell(registration);
+        }
+        let written = raft.write(Command::Register(missing)).await;
+        self.failed_at = written.err().map(|error| {
+            warn!(target: "agent.server", %error, "cannot write members to the catalogue, will retry");
+            Instant::now()
+        });
+    }
+}
+
+fn tell(registration: &Registration) {
+    let member = &registration.node.name;
+    let healths = registration.checks.iter().map(|check| check.status);
+    match healths.max() {
+        Some(Health::Critical) => {
+            info!(target: "agent.server", %member, "member failed, marking health critical");
+        }
+        Some(_) => info!(target: "agent.server", %member, "member joined, marking health alive"),
+        None => {}
+    }
+}
+
+/// What has to be written. A failed member that is not in the catalogue is not added; members that
+/// left are removed elsewhere.
+fn missing(members: &[Member], state: &State) -> Vec<Registration> {
+    members
+        .iter()
+        .filter_map(|member| {
+            let name = member.says.name.as_str();
+            let health = match member.status {
+                MemberStatus::Alive | MemberStatus::Leaving => Health::Passing,
+                MemberStatus::Failed if state.has_node(name) => Health::Critical,
+                MemberStatus::Failed | MemberStatus::Left => return None,
+            };
+            let checks = if state.health(name, SERF_HEALTH) == Some(health) {
+                Vec::new()
+            } else {
+                vec![check(health)]
+            };
+            let service = member.says.server().map(service);
+            let service = service.filter(|service| {
+                let known = state.service(name, CONSUL);
+                health == Health::Passing && known.as_deref() != Some(service)
+            });
+            let is_news = service.is_some() || !checks.is_empty();
+            is_news.then(|| Registration {
+                node: node(member),
+                skip_node_update: true,
+                service,
+                checks,
+            })
+        })
+        .collect()
+}
+
+fn check(health: Health) -> Check {
+    let output = match health {
+        Health::Critical => "Agent not live or unreachable",
+        Health::Passing | Health::Warning => "Agent alive and reachable",
+    };
+    Check {
+        id: SERF_HEALTH.to_owned(),
+        name: "Serf Health Status".to_owned(),
+        status: health,
+        output: output.to_owned(),
+        ..Check::default()
+    }
+}
+
+/// The service of a server, with the metadata that Consul's clients read.
+fn service(server: &ServerRole) -> Service {
+    let meta = [
+        ("raft_version", "3"),
+        ("serf_protocol_current", "2"),
+        ("serf_protocol_min", "1"),
+        ("serf_protocol_max", "5"),
+        ("version", crate::types::CONSUL_VERSION),
+    ];
+    Service {
+        id: CONSUL.to_owned(),
+        name: CONSUL.to_owned(),
+        port: server.rpc_addr.port(),
+        meta: meta.map(|(a, b)| (a.to_owned(), b.to_owned())).into(),
+        ..Service::default()
+    }
+}
+
+/// The node of a member that has not registered itself yet.
+fn node(member: &Member) -> NodeInfo {
+    let says = &member.says;
+    NodeInfo {
+        id: Some(says.node_id),
+        name: says.name.clone(),
+        address: says.gossip_addr.ip().to_string(),
+        datacenter: says.datacenter.to_string(),
+        tagged_addresses: std::collections::BTreeMap::new(),
+        meta: std::collections::BTreeMap::new(),
+        locality: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::fake::{member, server};
+    use crate::types::Role;
+
+    #[test]
+    fn members_are_entered_once_and_again_when_their_state_changes() {
+        let at = |status| {
+            [
+                server(1, "s1", status),
+                member(5, "web", status, Role::Client),
+            ]
+        };
+        let mut state = State::default();
+        assert!(
+            missing(&at(MemberStatus::Failed), &state).is_empty(),
+            "never seen"
+        );
+        let first = missing(&at(MemberStatus::Alive), &state);
+        let services: Vec<bool> = first.iter().map(|one| one.service.is_some()).collect();
+        assert_eq!(services, [true, false]);
+        state.apply(2, &Command::Register(first));
+        assert!(missing(&at(MemberStatus::Alive), &state).is_empty());
+        let failed = missing(&at(MemberStatus::Failed), &state);
+        assert_eq!(failed.len(), 2);
+        state.apply(3, &Command::Register(failed));
+        assert_eq!(state.health("WEB", SERF_HEALTH), Some(Health::Critical));
+        assert!(missing(&at(MemberStatus::Left), &state).is_empty());
+    }
+}

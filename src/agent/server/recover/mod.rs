@@ -1,0 +1,186 @@
+//! Recovers a server whose cluster has lost its quorum, in the data directory of the stopped agent.
+//!
+//! There are two ways to start it: the command `operator raft recover` ([`plan`], [`apply`]), and
+//! Consul's file `raft/peers.json`, which the next start of the agent reads. Both first record what
+//! they are going to do, and then do it in [`Step`]s, each of which can be repeated. An agent that
+//! finds an unfinished recovery at its start finishes it first, so a crash in the
+//! middle does no harm.
+//!
+//! [`majorities_meet`](crate::autopilot::majorities_meet) decides whether the cluster keeps its id;
+//! see [ADR 12](crate::docs::adr::adr_0012_recovery).
+
+mod backup;
+mod error;
+mod interrupted;
+mod peers_json;
+mod steps;
+
+pub use error::RecoverError;
+pub use interrupted::{BrokenOff, Left};
+pub use steps::{Done, Recovery, Step};
+
+use std::path::{Path, PathBuf};
+
+use tracing::warn;
+
+use super::bootstrap;
+use crate::bootstrap::Ledger;
+use crate::datadir::DataDir;
+use crate::raft::offline::{self, Stored, StoredPeer};
+use crate::types::{ClusterId, RaftId};
+
+/// What a stopped server has on disk, and what a recovery would do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Plan {
+    /// The data directory.
+    pub dir: PathBuf,
+    /// The cluster id on disk.
+    pub cluster: ClusterId,
+    /// This server's entry in the raft configuration.
+    pub own: StoredPeer,
+    /// The raft data.
+    pub stored: Stored,
+    /// The folder in which the backup will be.
+    pub backup: PathBuf,
+    /// The new cluster id of an unfinished recovery, if there is one.
+    pub begun: Option<ClusterId>,
+}
+
+impl Plan {
+    /// The other servers of the raft configuration.
+    pub fn others(&self) -> impl Iterator<Item = &StoredPeer> {
+        let own = self.own.id;
+        self.stored.peers.iter().filter(move |peer| peer.id != own)
+    }
+
+    /// How many log entries there are of which this server does not know whether they were
+    /// committed.
+    pub fn uncertain(&self) -> u64 {
+        let last = self.stored.last.map_or(0, |(index, _)| index);
+        last.saturating_sub(self.stored.committed.unwrap_or(0))
+    }
+}
+
+/// Reads the data directory of a stopped server, and changes nothing. Blocks.
+///
+/// # Errors
+/// See [`RecoverError`]: an agent uses the directory, or there is nothing to recover.
+pub fn plan(dir: &Path) -> Result<Plan, RecoverError> {
+    let open = DataDir::inspect(dir).map_err(RecoverError::opening)?;
+    let found = survey(&open, dir)?;
+    let begun = Recovery::begun(&open)?.map(|intent| intent.to);
+    if begun.is_none() {
+        found.check()?;
+    }
+    let own = found.own()?;
+    Ok(Plan {
+        dir: dir.to_owned(),
+        backup: dir.join(found.backup_name()),
+        cluster: found.cluster,
+        own,
+        stored: found.stored,
+        begun,
+    })
+}
+
+/// Makes the server the only voter of a new cluster with all its data, or finishes an unfinished
+/// recovery. Blocks.
+///
+/// # Errors
+/// See [`BrokenOff`].
+pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
+    let record = steps::record_of(dir);
+    let was_begun = record.exists();
+    let begun = Recovery::begin(dir).map_err(|error| BrokenOff {
+        error: Box::new(error),
+        left: match (was_begun, record.exists()) {
+            (true, _) => Left::Earlier,
+            // A write that returned an error may still have succeeded.
+            (false, true) => Left::Begun {
+                asking: vec![record],
+            },
+            (false, false) => Left::Nothing,
+        },
+    });
+    begun?.finish()
+}
+
+/// Called at an agent's start before anything else reads the directory: a `peers.json` from before
+/// the first start must not look like raft data. Blocks.
+///
+/// # Errors
+/// See [`RecoverError`]; the agent must not start then.
+pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
+    dir.path().map_or(Ok(()), peers_json::forget_early)
+}
+
+/// Called at an agent's start before raft is opened: finishes an interrupted recovery, and carries
+/// out `peers.json`. Blocks.
+///
+/// # Errors
+/// See [`RecoverError`]; the agent must not start then.
+pub(crate) fn at_start(dir: &DataDir) -> Result<(), RecoverError> {
+    let Some(path) = dir.path() else {
+        return Ok(());
+    };
+    if let Some(recovery) = Recovery::resume(dir, path)? {
+        warn!(target: "agent.server", "finishing an interrupted recovery");
+        recovery.finish()?;
+    }
+    peers_json::honour(dir, path)
+}
+
+/// The facts that a recovery starts from.
+struct Survey {
+    raft_id: RaftId,
+    cluster: ClusterId,
+    stored: Stored,
+}
+
+impl Survey {
+    fn own(&self) -> Result<StoredPeer, RecoverError> {
+        let own = self.stored.peer(self.raft_id).cloned();
+        own.ok_or(RecoverError::NotAPeer { id: self.raft_id })
+    }
+
+    /// The folder of the backup. The name contains the log's position, so a later recovery gets
+    /// another folder.
+    fn backup_name(&self) -> String {
+        let last = self.stored.last.map_or(0, |(index, _)| index);
+        format!("recovery-backup-{}-{last}", self.cluster)
+    }
+
+    /// Refuses a server that is the only voter: it has not lost its quorum.
+    fn check(&self) -> Result<(), RecoverError> {
+        if self.stored.voters() == [self.raft_id].into() {
+            return Err(RecoverError::Alone);
+        }
+        Ok(())
+    }
+}
+
+fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
+    let not_a_server = || RecoverError::NotAServer {
+        dir: path.to_owned(),
+    };
+    let raft_id = dir.known_raft_id().map_err(RecoverError::DataDir)?;
+    let raft_id = raft_id.ok_or_else(not_a_server)?;
+    let ledger: Option<Ledger> = dir.load(bootstrap::RECORD).map_err(RecoverError::DataDir)?;
+    let ledger = ledger.unwrap_or_default();
+    let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
+    // The process may have crashed between raft's first commit and the record of it. All entries
+    // after the first one were written by a leader, and may have been acknowledged.
+    let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
+    let is_founded = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
+    let cluster = ledger
+        .raft_cluster()
+        .filter(|_| is_founded && stored.last.is_some());
+    let cluster = cluster.ok_or_else(|| RecoverError::NoCluster {
+        dir: path.to_owned(),
+    })?;
+    Ok(Survey {
+        raft_id,
+        cluster,
+        stored,
+    })
+}

@@ -1,0 +1,259 @@
+//! The steps of a recovery. The plan is on disk before the first step, and each step can be
+//! repeated.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{BrokenOff, Left, RecoverError, Survey, backup, peers_json, survey};
+use crate::agent::membership::cluster_id;
+use crate::agent::server::{bootstrap, removed};
+use crate::bootstrap::Ledger;
+use crate::datadir::DataDir;
+use crate::raft::offline::{self, StoredPeer, Upto};
+use crate::types::{ClusterId, RaftId};
+
+/// Name of the record in the data directory. It exists while a recovery is unfinished.
+const RECORD: &str = "recovery";
+
+/// A step of a recovery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// Copy raft's folder and the records.
+    Backup,
+    /// Write the new cluster into the bootstrap record. From here on the old cluster is refused.
+    Ledger,
+    /// Write the new cluster id into the record `cluster`.
+    Cluster,
+    /// Write a snapshot with the new raft configuration.
+    Snapshot,
+    /// Drop the log that the snapshot covers. The vote stays.
+    Log,
+    /// Remove `peers.json`, if it requested the recovery.
+    File,
+    /// Remove the record of the recovery.
+    Close,
+}
+
+impl Step {
+    /// All steps in their order.
+    pub const ALL: [Self; 7] = [
+        Self::Backup,
+        Self::Ledger,
+        Self::Cluster,
+        Self::Snapshot,
+        Self::Log,
+        Self::File,
+        Self::Close,
+    ];
+}
+
+/// The plan of a recovery, which is written to disk before anything else.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Intent {
+    pub(super) from: ClusterId,
+    /// The new cluster id; equal to `from` if the id stays.
+    pub(super) to: ClusterId,
+    /// The new raft configuration.
+    pub(super) peers: Vec<StoredPeer>,
+    pub(super) upto: Upto,
+    /// The backup folder, relative to the data directory.
+    pub(super) backup: String,
+    /// Whether `peers.json` requested the recovery.
+    pub(super) is_from_file: bool,
+}
+
+/// The result of a recovery.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Done {
+    /// The old cluster id.
+    pub from: ClusterId,
+    /// The new cluster id; equal to `from` if the id stays.
+    pub to: ClusterId,
+    /// The folder with the backup.
+    pub backup: PathBuf,
+}
+
+/// An unfinished recovery. Holds the lock of the data directory.
+#[derive(Debug)]
+pub struct Recovery {
+    dir: DataDir,
+    path: PathBuf,
+    raft_id: RaftId,
+    intent: Intent,
+}
+
+impl Recovery {
+    /// Records that the server of this data directory becomes the only voter of a new cluster, or
+    /// continues an unfinished recovery. Changes nothing else. Blocks.
+    ///
+    /// # Errors
+    /// See [`RecoverError`].
+    pub fn begin(path: &Path) -> Result<Self, RecoverError> {
+        // Inspect first: opening would create a missing directory.
+        drop(DataDir::inspect(path).map_err(RecoverError::opening)?);
+        let dir = DataDir::open(path).map_err(RecoverError::opening)?;
+        if let Some(begun) = Self::resume(&dir, path)? {
+            return Ok(begun);
+        }
+        let found = survey(&dir, path)?;
+        found.check()?;
+        let own = StoredPeer {
+            is_voter: true,
+            ..found.own()?
+        };
+        let to = ClusterId::random(rand::random());
+        Self::write_down(&dir, path, &found, |from, backup| Intent {
+            from,
+            to,
+            peers: vec![own],
+            upto: Upto::Last,
+            backup,
+            is_from_file: false,
+        })
+    }
+
+    /// The plan of an unfinished recovery, if there is one.
+    pub(super) fn begun(dir: &DataDir) -> Result<Option<Intent>, RecoverError> {
+        dir.load(RECORD).map_err(RecoverError::DataDir)
+    }
+
+    /// Continues an unfinished recovery, if there is one.
+    pub(super) fn resume(dir: &DataDir, path: &Path) -> Result<Option<Self>, RecoverError> {
+        let Some(intent) = Self::begun(dir)? else {
+            return Ok(None);
+        };
+        let raft_id = dir.known_raft_id().map_err(RecoverError::DataDir)?;
+        let raft_id = raft_id.ok_or_else(|| RecoverError::NotAServer {
+            dir: path.to_owned(),
+        })?;
+        Ok(Some(Self {
+            dir: dir.clone(),
+            path: path.to_owned(),
+            raft_id,
+            intent,
+        }))
+    }
+
+    /// Writes the plan to disk.
+    pub(super) fn write_down(
+        dir: &DataDir,
+        path: &Path,
+        found: &Survey,
+        intent: impl FnOnce(ClusterId, String) -> Intent,
+    ) -> Result<Self, RecoverError> {
+        let intent = intent(found.cluster, found.backup_name());
+        dir.store(RECORD, &intent).map_err(RecoverError::DataDir)?;
+        backup::give_to_owner(path, &intent.backup)?;
+        Ok(Self {
+            dir: dir.clone(),
+            path: path.to_owned(),
+            raft_id: found.raft_id,
+            intent,
+        })
+    }
+
+    /// Carries out one step. The previous steps must be done. Blocks.
+    ///
+    /// # Errors
+    /// See [`RecoverError`]; repeat the step then.
+    pub fn step(&self, step: Step) -> Result<(), RecoverError> {
+        let done = self.carry_out(step);
+        // Also after an error: the next attempt may be made by the agent's user instead of root.
+        let given = backup::give_to_owner(&self.path, &self.intent.backup);
+        done.and(given)
+    }
+
+    fn carry_out(&self, step: Step) -> Result<(), RecoverError> {
+        let (path, intent) = (self.path.as_path(), &self.intent);
+        match step {
+            Step::Backup => backup::make(path, &intent.backup),
+            Step::Ledger => self.write_ledger(),
+            Step::Cluster => self
+                .dir
+                .store(cluster_id::RECORD, &intent.to)
+                .map_err(RecoverError::DataDir),
+            Step::Snapshot => {
+                offline::write_snapshot(path, self.raft_id, &intent.peers, intent.upto)
+                    .map_err(RecoverError::Raft)
+            }
+            Step::Log => offline::drop_covered(path, self.raft_id).map_err(RecoverError::Raft),
+            Step::File if intent.is_from_file => peers_json::remove(path),
+            Step::File => Ok(()),
+            Step::Close => {
+                // The operator wants this server in the cluster again, even if it had been removed.
+                let forgotten = self.dir.remove(removed::RECORD);
+                let closed = forgotten.and_then(|()| self.dir.remove(RECORD));
+                closed.map_err(RecoverError::DataDir)
+            }
+        }
+    }
+
+    /// Carries out all steps. Blocks.
+    ///
+    /// # Errors
+    /// See [`BrokenOff`].
+    pub fn finish(self) -> Result<Done, BrokenOff> {
+        for step in Step::ALL {
+            self.step(step).map_err(|error| BrokenOff {
+                left: self.left(step),
+                error: Box::new(error),
+            })?;
+        }
+        Ok(Done {
+            from: self.intent.from,
+            to: self.intent.to,
+            backup: self.path.join(self.intent.backup),
+        })
+    }
+
+    /// What is on disk after this step failed.
+    fn left(&self, step: Step) -> Left {
+        let record = record_of(&self.path);
+        match step {
+            Step::Backup => self.left_begun(record),
+            // A write that returned an error may still have succeeded.
+            Step::Ledger if self.is_ledger_old() => self.left_begun(record),
+            Step::Ledger | Step::Cluster | Step::Snapshot | Step::Log | Step::File => Left::Half {
+                backup: self.path.join(&self.intent.backup),
+            },
+            Step::Close if record.exists() => Left::Noted { record },
+            Step::Close => Left::Done,
+        }
+    }
+
+    fn left_begun(&self, record: PathBuf) -> Left {
+        let file = self
+            .intent
+            .is_from_file
+            .then(|| peers_json::file(&self.path));
+        Left::Begun {
+            asking: std::iter::once(record).chain(file).collect(),
+        }
+    }
+
+    fn is_ledger_old(&self) -> bool {
+        let ledger: Result<Option<Ledger>, _> = self.dir.load(bootstrap::RECORD);
+        ledger
+            .is_ok_and(|ledger| ledger.unwrap_or_default().raft_cluster() == Some(self.intent.from))
+    }
+
+    fn write_ledger(&self) -> Result<(), RecoverError> {
+        let ledger: Option<Ledger> = self
+            .dir
+            .load(bootstrap::RECORD)
+            .map_err(RecoverError::DataDir)?;
+        let next = ledger.unwrap_or_default().recovered(self.intent.to);
+        let next = next.ok_or_else(|| RecoverError::NoCluster {
+            dir: self.path.clone(),
+        })?;
+        self.dir
+            .store(bootstrap::RECORD, &next)
+            .map_err(RecoverError::DataDir)
+    }
+}
+
+/// The path of the record.
+pub(super) fn record_of(path: &Path) -> PathBuf {
+    path.join(format!("{RECORD}.record"))
+}

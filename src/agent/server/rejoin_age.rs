@@ -1,0 +1,158 @@
+//! Limits how long a server may be away: a server that missed too much does not return with its old
+//! data.
+//!
+//! Its data may be the only copy, for example if it is the only server or if all servers were off.
+//! So a server that votes alone always starts, and the error tells the operator to remove data only
+//! if the other servers have it.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::warn;
+
+use crate::agent::AgentError;
+use crate::agent::join::lookup::chain;
+use crate::datadir::DataDir;
+use crate::host::Host;
+use crate::raft::offline;
+use crate::types::RaftId;
+
+/// Name of the record in the data directory. It holds milliseconds since the Unix epoch.
+const RECORD: &str = "last-seen";
+
+/// How often a running server updates the record (as in Consul).
+const NOTE_EVERY: Duration = Duration::from_hours(1);
+/// How often the server checks whether the system clock was changed. If the power fails within this
+/// time after a machine without a clock battery got the correct time, the record looks too old at
+/// the next start.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// If wall clock and monotonic clock differ by more than this, the wall clock was changed. Chosen:
+/// clocks do not drift so far in an hour, and one minute does not matter for the age of a server.
+const SET_BY: Duration = Duration::from_mins(1);
+
+/// Refuses to start a server that last ran too long ago. A clock that went back gives no answer,
+/// and neither does a data directory without the record, which older versions left. Blocks.
+pub(crate) fn check(
+    dir: &DataDir,
+    own: RaftId,
+    max: Duration,
+    now_ms: u64,
+) -> Result<(), AgentError> {
+    let last: Option<u64> = dir.load(RECORD)?;
+    let away = last.map_or(0, |last| now_ms.saturating_sub(last));
+    if Duration::from_millis(away) <= max || is_only_voter(dir, own) {
+        return Ok(());
+    }
+    Err(AgentError::TooOld {
+        hours: away / 3_600_000,
+        max_hours: max.as_secs() / 3_600,
+        dir: dir.path().map(PathBuf::from).unwrap_or_default(),
+    })
+}
+
+/// Whether this server is the only voter, so that it cannot have missed anything. If its raft data
+/// cannot be read, the answer is no; opening them later reports the error.
+fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
+    let stored = dir.path().map(|path| offline::look(path, own));
+    stored.is_some_and(|stored| stored.is_ok_and(|stored| stored.voters() == BTreeSet::from([own])))
+}
+
+/// Updates the record now, every hour, and whenever the system clock was changed.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(dir: DataDir, host: Arc<dyn Host>) {
+    loop {
+        let (noted, noted_ms) = (Instant::now(), host.now_ms());
+        note(&dir, noted_ms).await;
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            let passed = noted.elapsed();
+            if passed >= NOTE_EVERY || was_set(noted_ms, host.now_ms(), passed) {
+                break;
+            }
+        }
+    }
+}
+
+/// Writes the given time into the record.
+pub(crate) async fn note(dir: &DataDir, now_ms: u64) {
+    if let Err(error) = dir.work(move |dir| dir.store(RECORD, &now_ms)).await {
+        warn!(target: "agent.server", error = %chain(&error), "cannot record that this server is running");
+    }
+}
+
+/// Whether the wall clock was changed between two readings that are `passed` apart.
+fn was_set(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
+    let (then, now) = (
+        Duration::from_millis(then_ms),
+        Duration::from_millis(now_ms),
+    );
+    now.abs_diff(then.saturating_add(passed)) > SET_BY
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::Real;
+
+    #[test]
+    fn a_server_comes_back_until_it_was_away_for_longer_than_it_may() {
+        let hour = 3_600_000_u64;
+        let max = Duration::from_hours(168);
+        let rows = [
+            (None, 1_000 * hour, true),
+            (Some(0), 168 * hour, true),
+            (Some(0), 168 * hour + 1, false),
+            (Some(hour), 169 * hour, true),
+            // The clock went back.
+            (Some(1_000 * hour), hour, true),
+        ];
+        for (last, now, may) in rows {
+            let dir = DataDir::memory();
+            if let Some(last) = last {
+                dir.store(RECORD, &last).unwrap();
+            }
+            assert_eq!(
+                check(&dir, RaftId::new(1), max, now).is_ok(),
+                may,
+                "{last:?} {now}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_set_is_told_from_one_that_goes() {
+        let (hour, passed) = (3_600_000_u64, Duration::from_secs(10));
+        let rows = [
+            (hour + 10_000, false),
+            (hour + 69_000, false),
+            (hour + 71_000, true),
+            (337 * hour, true),
+            // It went back.
+            (0, true),
+        ];
+        for (now, set) in rows {
+            assert_eq!(was_set(hour, now, passed), set, "{now}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_server_that_runs_notes_every_hour_that_it_is_there() {
+        let dir = DataDir::memory();
+        let noting = tokio::spawn(run(dir.clone(), Arc::new(Real)));
+        let is_noted = || dir.load::<u64>(RECORD).unwrap() > Some(0);
+        let noted = async || {
+            while !is_noted() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        };
+        let within = Duration::from_mins(61);
+        for _ in 0..3 {
+            tokio::time::timeout(within, noted()).await.unwrap();
+            dir.store(RECORD, &0_u64).unwrap();
+        }
+        noting.abort();
+    }
+}
