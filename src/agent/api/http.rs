@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::node::AgentNode;
 use super::{statsd, watches};
-use crate::agent::AgentError;
+use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
 use crate::config::{ApiPlace, Config, UnixSockets};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use crate::agent::join::lookup::chain;
+use crate::agent::common::chain;
 use crate::agent::protocol::generations::Lives;
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;

@@ -1,3 +1,28 @@
 //! What all other folders of the agent use.
 
+pub(crate) mod error;
+pub(crate) mod members;
 pub(crate) mod tasks;
+
+use std::error::Error;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub(crate) use error::{AgentError, End};
+
+/// An error and its causes on one line.
+pub(crate) fn chain(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        text.push_str(": ");
+        text.push_str(&error.to_string());
+        cause = error.source();
+    }
+    text
+}
+
+/// Takes a lock, also if a thread panicked while holding it: no holder can leave a half-finished
+/// change.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

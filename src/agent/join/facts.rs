@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Entry, JoinDriver};
-use crate::agent::membership::duplicate;
+use crate::agent::common::members::{alive, is_alone, other_servers};
 use crate::join::Event;
 use crate::types::{Member, MemberStatus};
 use crate::why::Told;
@@ -44,15 +44,14 @@ impl JoinDriver {
     /// Addresses of the other living members.
     pub(super) fn alive(&self) -> BTreeSet<SocketAddr> {
         let members = self.gossip.members();
-        let alive = members
-            .iter()
-            .filter(|member| member.status == MemberStatus::Alive);
-        alive.map(|member| member.says.gossip_addr).collect()
+        alive(&members)
+            .map(|member| member.says.gossip_addr)
+            .collect()
     }
 
     pub(super) fn look_at_members(&mut self, members: &[Member]) {
         let own = self.gossip.own().node_id;
-        let is_alone = duplicate::is_alone(members, own);
+        let is_alone = is_alone(members, own);
         if is_alone != self.was_alone {
             self.was_alone = is_alone;
             self.handle(if is_alone {
@@ -61,12 +60,7 @@ impl JoinDriver {
                 Event::Met
             });
         }
-        let is_other =
-            |member: &&Member| member.status == MemberStatus::Alive && member.says.node_id != own;
-        let others = members.iter().filter(is_other);
-        let servers = others
-            .filter(|member| member.says.server().is_some())
-            .count();
+        let servers = other_servers(members, own).count();
         if servers < self.servers_before && servers < self.floor() {
             self.handle(Event::BelowFloor);
         }

@@ -1,8 +1,12 @@
 //! Log lines about joining, with Consul's texts where it has one.
 
+use std::net::SocketAddr;
+
 use tracing::{debug, error, info, warn};
 
 use super::{Seen, Sources};
+use crate::agent::common::chain;
+use crate::gossip::JoinReport;
 use crate::join::{Ended, Notice, Waker};
 
 /// Logged once at the start.
@@ -77,4 +81,25 @@ const fn cause(waker: Waker) -> &'static str {
         Waker::BelowFloor => "too few members are alive",
         Waker::Asked => "an operator asked",
     }
+}
+
+/// The errors of all addresses, on one line.
+pub(crate) fn failures(report: &JoinReport) -> String {
+    let lines: Vec<String> = report
+        .failed
+        .iter()
+        .map(|(addr, error)| format!("failed to join {addr}: {}{}", chain(error), hint(*addr)))
+        .collect();
+    lines.join("; ")
+}
+
+/// What to write instead, if the port is one of Consul's other ports.
+fn hint(addr: SocketAddr) -> String {
+    let whose = match addr.port() {
+        8300 => "the port for requests to servers",
+        8500 => "the port of the HTTP API",
+        _ => return String::new(),
+    };
+    let right = SocketAddr::new(addr.ip(), 8301);
+    format!(" (that is {whose}; join at {right})")
 }

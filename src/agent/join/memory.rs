@@ -13,8 +13,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::remember::worth;
+use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
-use crate::types::{Member, MemberStatus, NodeId};
+use crate::types::{Member, NodeId};
 
 /// How long a change that does not concern servers may wait. Chosen: longer than the start of many
 /// agents takes.
@@ -67,11 +68,7 @@ impl Memory {
 }
 
 fn picture(members: &[Member], own: NodeId) -> Picture {
-    let is_live_server = |member: &&Member| {
-        let is_alive = member.status == MemberStatus::Alive;
-        is_alive && member.says.node_id != own && member.says.server().is_some()
-    };
-    let servers = members.iter().filter(is_live_server);
+    let servers = other_servers(members, own);
     Picture {
         all: worth(members, own),
         servers: servers.map(|member| member.says.gossip_addr).collect(),
@@ -84,6 +81,7 @@ mod tests {
 
     use super::*;
     use crate::http::fake::server;
+    use crate::types::MemberStatus;
     use crate::types::Role;
 
     const OWN: NodeId = NodeId::new(9);

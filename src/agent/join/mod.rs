@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::{error, warn};
 
-use crate::agent::End;
+use crate::agent::common::{End, chain};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
@@ -45,6 +45,7 @@ use crate::why::{Listing, Refused};
 use lookup::{Lookup, Text};
 
 use files::Files;
+pub(crate) use log::failures;
 use memory::Memory;
 pub(crate) use sources::{Entry, Sources};
 use status::Seen;
@@ -277,7 +278,7 @@ impl JoinDriver {
         match self.dir.work(move |dir| dir.store_peers(&list)).await {
             Ok(()) => self.memory.is_stored(),
             Err(error) => {
-                warn!(target: "agent", error = %crate::agent::chain(&error),
+                warn!(target: "agent", error = %chain(&error),
                     "cannot store the members' addresses for the next start");
             }
         }

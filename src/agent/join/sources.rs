@@ -6,7 +6,7 @@ use quorate_providers::Query;
 
 use super::Sight;
 use super::lookup::Source;
-use crate::agent::AgentError;
+use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
 use crate::config::Config;
 use crate::datadir::Home;

@@ -7,11 +7,12 @@ use std::time::Duration;
 use quorate_providers::{Kind, Retry as LookupRetry};
 use rand::RngExt as _;
 
-use super::lookup::{Listed, Lookup, Unresolved, chain};
+use super::failures;
+use super::lookup::{Listed, Lookup, Unresolved};
 use super::sources::socket_addr;
 use super::status::is_refusal;
 use super::{Detail, Done, Entry};
-use crate::agent::running::failures;
+use crate::agent::common::chain;
 use crate::gossip::{Gossip, GossipError, JoinReport};
 use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
 use crate::types::Address;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::start::Ground;
-use crate::agent::AgentError;
+use crate::agent::common::AgentError;
 use crate::agent::membership::gossip_keys;
 use crate::config::Config;
 use crate::gossip::{Gossip, GossipConfig, Tuning};

@@ -1,6 +1,140 @@
 //! Starts an agent, runs it as a process, and stops it.
 
-pub(crate) mod gossip;
-pub(crate) mod run;
-pub(crate) mod start;
-pub(crate) mod systemd;
+mod gossip;
+pub(super) mod run;
+mod server;
+mod start;
+mod systemd;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quorate_providers::Io;
+use tokio::sync::mpsc;
+use tracing::info;
+
+use crate::agent::api::node::AgentNode;
+use crate::agent::common::tasks::Tasks;
+use crate::agent::common::{AgentError, End};
+use crate::agent::running::{Parts, reload};
+use crate::agent::server::rejoin_age;
+use crate::agent::why;
+use crate::config::Config;
+use crate::host::{Host, Real};
+use crate::http::Node;
+
+/// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
+#[derive(Debug)]
+pub struct Agent {
+    parts: Arc<Parts>,
+    tasks: Tasks,
+    http_addr: Option<SocketAddr>,
+    dns_addr: Option<SocketAddr>,
+    deaths: mpsc::Receiver<String>,
+    ends: mpsc::Receiver<End>,
+    wishes: Option<mpsc::Receiver<reload::Wish>>,
+}
+
+impl Agent {
+    /// Starts an agent. When this returns, all its ports listen; joining and the bootstrap continue
+    /// in the background.
+    ///
+    /// # Errors
+    /// See [`AgentError`].
+    pub async fn start(config: Config) -> Result<Self, AgentError> {
+        Self::start_on(Arc::new(Real), Io::real(), config).await
+    }
+
+    /// Like [`Agent::start`], but on another host than the real machine, for example a simulated
+    /// one. Providers and DNS names in join sources use `io`. The HTTP API and the vendors' SDKs
+    /// still use the real network.
+    ///
+    /// # Errors
+    /// See [`AgentError`].
+    pub async fn start_on(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Self, AgentError> {
+        start::start(host, io, config).await
+    }
+
+    /// The agent as its API sees it.
+    pub fn node(&self) -> Arc<dyn Node> {
+        Arc::new(AgentNode::new(Arc::clone(&self.parts)))
+    }
+
+    /// The address of the HTTP API without TLS; `None` if it has no such port.
+    pub const fn http_addr(&self) -> Option<SocketAddr> {
+        self.http_addr
+    }
+
+    /// The address of DNS, for UDP and TCP; `None` if it is off.
+    pub const fn dns_addr(&self) -> Option<SocketAddr> {
+        self.dns_addr
+    }
+
+    /// The address of the gossip port.
+    pub fn gossip_addr(&self) -> SocketAddr {
+        self.parts.gossip.local_addr()
+    }
+
+    /// The leader's address, if it is known. A client learns it from the servers' gossip.
+    pub async fn leader(&self) -> Option<SocketAddr> {
+        self.node().leader().await.ok().flatten()
+    }
+
+    fn why(&self) -> why::Why {
+        self.parts.why.clone()
+    }
+
+    pub(super) fn settings(&self) -> Arc<reload::Settings> {
+        Arc::clone(&self.parts.settings)
+    }
+
+    /// The receiver for reload requests. After the first call it returns a receiver that never gets
+    /// any.
+    fn wishes(&mut self) -> mpsc::Receiver<reload::Wish> {
+        let taken = self.wishes.take();
+        taken.unwrap_or_else(|| mpsc::channel(1).1)
+    }
+
+    /// Returns when the agent ends without being stopped.
+    pub async fn ended(&mut self) -> End {
+        let raft = async {
+            match &self.parts.raft {
+                Some(raft) => raft.failed().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            Some(end) = self.ends.recv() => end,
+            Some(task) = self.deaths.recv() => End::Failed(format!("task `{task}` panicked")),
+            reason = raft => End::Failed(format!("raft failed: {reason}")),
+            () = self.parts.gossip.ended() => End::Failed("gossip ended".to_owned()),
+        }
+    }
+
+    /// Stops without leaving the cluster: hands leadership over, then closes everything. The other
+    /// agents see this one as failed until it is back.
+    pub async fn stop(self) {
+        self.parts.before_stop().await;
+        self.tasks.stop().await;
+        if let Some(raft) = &self.parts.raft {
+            rejoin_age::note(&self.parts.dir, self.parts.host.now_ms()).await;
+            raft.shutdown().await;
+        }
+        self.parts.gossip.stop().await;
+        if let Some(path) = &self.parts.config.pid_file {
+            // If the file does not exist, that is fine too.
+            drop(std::fs::remove_file(path));
+        }
+        info!(target: "agent", "agent stopped");
+    }
+}
+
+fn write_pid(config: &Config) -> Result<(), AgentError> {
+    let Some(path) = &config.pid_file else {
+        return Ok(());
+    };
+    std::fs::write(path, format!("{}\n", std::process::id())).map_err(|source| AgentError::File {
+        what: format!("write the pid file {}", path.display()),
+        source,
+    })
+}

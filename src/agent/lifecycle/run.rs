@@ -8,9 +8,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinError;
 use tracing::{error, info};
 
+use super::Agent;
 use super::systemd::Manager;
+use crate::agent::common::{AgentError, End};
 use crate::agent::running::reload::{Reload, Settings, WISHES_MAX, Wish};
-use crate::agent::{Agent, AgentError, End};
 use crate::config::Config;
 
 /// How long a leave may take before the process ends anyway (as in Consul).

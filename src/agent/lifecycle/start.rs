@@ -8,8 +8,11 @@ use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
 
 use super::gossip;
+use super::server;
+use super::{Agent, write_pid};
 use crate::agent::api::server_port::ServerPort;
 use crate::agent::api::{dns, http};
+use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::join::{JoinDriver, Sources};
@@ -29,9 +32,8 @@ use crate::agent::running::service_store::{self, DirKeeper};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::leader::newcomer::Newcomers;
-use crate::agent::server::{self, addresses, rejoin_age, removed};
+use crate::agent::server::{addresses, rejoin_age, removed};
 use crate::agent::why::{self, Teller, Why, Word};
-use crate::agent::{Agent, AgentError, write_pid};
 use crate::config::{Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::dns::Ports;
@@ -185,7 +187,12 @@ fn spawn_common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evi
         tasks.spawn("rebalance", rebalance::run(router, gossip.clone()));
         let membership = Arc::clone(membership);
         tasks.spawn("adopt", adopt::run(gossip.clone(), membership, evidence));
-        tasks.spawn("stranded", lost_cluster::run(Arc::clone(parts)));
+        let warning = lost_cluster::run(
+            gossip.clone(),
+            Arc::clone(&parts.membership),
+            parts.dir.clone(),
+        );
+        tasks.spawn("lost-cluster", warning);
     }
 }
 

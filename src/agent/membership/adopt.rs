@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::cluster_id::{Membership, candidate};
 use super::conflicts;
 use super::evidence::Evidence;
-use crate::agent::join::lookup::chain;
+use crate::agent::common::chain;
 use crate::gossip::Gossip;
 
 /// Pause after a failed write of the record, and between checks while servers of two clusters are

@@ -3,7 +3,7 @@
 use tokio::sync::{Mutex, watch};
 use tracing::{error, info};
 
-use crate::agent::join::lookup::chain;
+use crate::agent::common::chain;
 
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;

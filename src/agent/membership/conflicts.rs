@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::duplicate;
 use super::evidence::Evidence;
+use crate::agent::common::members::is_alone;
 use crate::gossip::{Conflict, ConflictKind, Gossip, Party, SeenConflict};
 use crate::tls::Tls;
 use crate::types::{ClusterId, Member, Reason};
@@ -40,7 +40,7 @@ const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 /// Why the other agents refuse this one: the last refusal of its node id or name.
 pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     let own = gossip.own().node_id;
-    if !duplicate::is_alone(&gossip.members(), own) {
+    if !is_alone(&gossip.members(), own) {
         return None;
     }
     latest(gossip, FRESH, |seen| seen.conflict.refused_by.is_some())

@@ -13,9 +13,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::evidence::Evidence;
-use crate::agent::End;
+use crate::agent::common::End;
+use crate::agent::common::members::is_alone;
 use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
-use crate::types::{Member, MemberStatus, NodeId};
 
 /// Runs until this agent is found to be the copy, or gossip ends.
 pub(crate) async fn run(
@@ -71,12 +71,6 @@ fn is_copy(conflict: &Conflict) -> bool {
         && conflict.theirs.node_id == conflict.ours.node_id
         && conflict.theirs.generation.is_some()
         && conflict.theirs.generation < conflict.ours.generation
-}
-
-/// Whether no other member is alive.
-pub(crate) fn is_alone(members: &[Member], own: NodeId) -> bool {
-    let mut others = members.iter().filter(|member| member.says.node_id != own);
-    !others.any(|member| member.status == MemberStatus::Alive)
 }
 
 #[cfg(test)]

@@ -10,27 +10,28 @@ use std::sync::Arc;
 
 use tracing::warn;
 
-use super::cluster_id::RECORD;
+use super::cluster_id::{Membership, RECORD};
 use super::conflicts::FRESH;
-use crate::agent::running::Parts;
-use crate::gossip::{Conflict, ConflictKind};
-use crate::types::{ClusterId, Member, MemberStatus};
+use crate::agent::common::members::alive_servers;
+use crate::datadir::DataDir;
+use crate::gossip::{Conflict, ConflictKind, Gossip};
+use crate::types::{ClusterId, Member};
 
 /// Runs until gossip ends. Logs one line for each other cluster.
-pub(crate) async fn run(parts: Arc<Parts>) {
-    let (mut conflicts, mut members) = (parts.gossip.conflicts(), parts.gossip.watch());
+pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
+    let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
     let mut told = None;
     loop {
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let list = Arc::clone(&members.borrow_and_update());
-        let found = parts.membership.cluster().and_then(|own| {
+        let found = membership.cluster().and_then(|own| {
             let fresh = seen.iter().filter(|seen| seen.last_seen.elapsed() < FRESH);
             let mut fresh = fresh.map(|seen| &seen.conflict);
             fresh.find_map(|conflict| Some((own, other(own, &list, conflict)?, conflict)))
         });
         if let Some((own, other, conflict)) = found.filter(|found| told != Some(found.1)) {
             told = Some(other);
-            let detail = prose(&parts, own, other, conflict);
+            let detail = prose(&dir, own, other, conflict);
             warn!(target: "agent", reason = conflict.kind.code(), detail = %detail,
                 "client does not join this cluster");
         }
@@ -44,9 +45,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
 
 /// The other cluster that this agent met, if no server of its own cluster is alive.
 fn other(own: ClusterId, members: &[Member], conflict: &Conflict) -> Option<ClusterId> {
-    let is_led = members
-        .iter()
-        .any(|member| member.status == MemberStatus::Alive && member.says.server().is_some());
+    let is_led = alive_servers(members).next().is_some();
     let is_it = conflict.own && conflict.kind == ConflictKind::Cluster && !is_led;
     conflict
         .theirs
@@ -54,8 +53,8 @@ fn other(own: ClusterId, members: &[Member], conflict: &Conflict) -> Option<Clus
         .filter(|other| is_it && *other != own)
 }
 
-fn prose(parts: &Parts, own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
-    let dir = parts.dir.path().map(PathBuf::from).unwrap_or_default();
+fn prose(dir: &DataDir, own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
+    let dir = dir.path().map(PathBuf::from).unwrap_or_default();
     let file = dir.join(format!("{RECORD}.record"));
     format!(
         "this client belongs to cluster {own}, of which no server is here; {} at {} belongs to \
@@ -74,7 +73,7 @@ mod tests {
 
     use super::*;
     use crate::gossip::Party;
-    use crate::types::{Announcement, NodeId, RaftId, Role, ServerRole};
+    use crate::types::{Announcement, MemberStatus, NodeId, RaftId, Role, ServerRole};
 
     fn server(status: MemberStatus) -> Member {
         let addr = SocketAddr::from(([127, 0, 0, 1], 1));

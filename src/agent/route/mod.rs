@@ -20,11 +20,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
+use crate::agent::common::members::alive_servers;
 use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::rpc::{Outcome, Pool, RpcError};
-use crate::types::{Member, MemberStatus};
 use local::Local;
 use servers::Servers;
 
@@ -191,11 +191,8 @@ impl Router {
     /// Addresses of the servers that are alive in gossip.
     pub(crate) fn servers(&self) -> Vec<SocketAddr> {
         let members = self.gossip.members();
-        let alive = members
-            .iter()
-            .filter(|member| member.status == MemberStatus::Alive);
-        alive
-            .filter_map(|member: &Member| member.says.server().map(|s| s.rpc_addr))
+        alive_servers(&members)
+            .map(|(_, server)| server.rpc_addr)
             .collect()
     }
 

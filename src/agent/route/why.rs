@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::Router;
-use crate::agent::join::lookup::chain;
+use crate::agent::common::chain;
 use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::http::NodeError;
 use crate::types::MemberStatus;

@@ -11,8 +11,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Parts, handed_over};
-use crate::agent::End;
-use crate::agent::join::lookup::chain;
+use crate::agent::common::{End, chain};
 use crate::agent::protocol::{Request, Response};
 use crate::agent::server::leader::{peers, servers};
 use crate::autopilot::{Peer, Server, breaks_quorum};

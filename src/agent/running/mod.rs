@@ -11,8 +11,10 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
-use crate::agent::End;
-use crate::agent::join::lookup::{Lookup, chain};
+use crate::agent::common::End;
+use crate::agent::common::members::alive_servers;
+use crate::agent::join::failures;
+use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::route::Router;
@@ -20,13 +22,13 @@ use crate::agent::server::bootstrap::Founding;
 use crate::agent::why::{Why, Word};
 use crate::config::Config;
 use crate::datadir::DataDir;
-use crate::gossip::{Gossip, JoinReport};
+use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::http::{NodeError, OWN_ADDRESS};
 use crate::raft::Raft;
 use crate::services::Services;
 use crate::tls::Tls;
-use crate::types::{Address, MemberStatus};
+use crate::types::Address;
 use reload::Settings;
 
 /// The modules of one agent.
@@ -109,7 +111,7 @@ impl Parts {
     pub(crate) async fn before_stop(&self) {
         self.why.leave();
         let Some(raft) = &self.raft else { return };
-        if !raft.status().is_leader() || self.alive_servers() < 2 {
+        if !raft.status().is_leader() || alive_servers(&self.gossip.members()).count() < 2 {
             return;
         }
         match raft.step_down(None).await {
@@ -118,16 +120,6 @@ impl Parts {
                 warn!(target: "agent.server", error = %error, "cannot hand leadership over");
             }
         }
-    }
-
-    fn alive_servers(&self) -> usize {
-        let members = self.gossip.members();
-        let alive = members
-            .iter()
-            .filter(|member| member.status == MemberStatus::Alive);
-        alive
-            .filter(|member| member.says.server().is_some())
-            .count()
     }
 }
 
@@ -143,25 +135,4 @@ pub(crate) fn handed_over(is_settled: bool) {
 pub(crate) fn listed(addresses: &[SocketAddr]) -> String {
     let texts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
     format!("[{}]", texts.join(", "))
-}
-
-/// The errors of all addresses, on one line.
-pub(crate) fn failures(report: &JoinReport) -> String {
-    let lines: Vec<String> = report
-        .failed
-        .iter()
-        .map(|(addr, error)| format!("failed to join {addr}: {}{}", chain(error), hint(*addr)))
-        .collect();
-    lines.join("; ")
-}
-
-/// What to write instead, if the port is one of Consul's other ports.
-fn hint(addr: SocketAddr) -> String {
-    let whose = match addr.port() {
-        8300 => "the port for requests to servers",
-        8500 => "the port of the HTTP API",
-        _ => return String::new(),
-    };
-    let right = SocketAddr::new(addr.ip(), 8301);
-    format!(" (that is {whose}; join at {right})")
 }

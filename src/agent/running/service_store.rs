@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use crate::agent::join::lookup::chain;
+use crate::agent::common::chain;
 use crate::config::{Config, ScriptChecks};
 use crate::datadir::{DataDir, DataDirError};
 use crate::host::Host;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use crate::agent::common::members::alive_servers;
 use crate::raft::{PeerStatus, Raft};
-use crate::types::{Member, MemberStatus};
+use crate::types::Member;
 
 /// Passes on the addresses that living servers announce by gossip, and passes them on again when
 /// raft's configuration changes: raft ignores the address of a server that is not in its
@@ -16,13 +17,8 @@ pub(crate) async fn run(mut members: watch::Receiver<Arc<[Member]>>, raft: Raft)
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         let configured = status.status().peers;
-        for member in now
-            .iter()
-            .filter(|member| member.status == MemberStatus::Alive)
-        {
-            if let Some(server) = member.says.server() {
-                raft.learn_address(server.raft_id, server.rpc_addr);
-            }
+        for (_, server) in alive_servers(&now) {
+            raft.learn_address(server.raft_id, server.rpc_addr);
         }
         tokio::select! {
             Ok(()) = members.changed() => {}
@@ -53,6 +49,7 @@ mod tests {
     use crate::host::Storage;
     use crate::http::fake::server;
     use crate::raft::{Peer, RaftConfig, Transport, TransportError};
+    use crate::types::MemberStatus;
     use crate::types::RaftId;
 
     /// A transport that reports the address of each raft message, and drops the message.

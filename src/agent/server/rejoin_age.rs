@@ -13,8 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::agent::AgentError;
-use crate::agent::join::lookup::chain;
+use crate::agent::common::{AgentError, chain};
 use crate::datadir::DataDir;
 use crate::host::Host;
 use crate::raft::offline;

@@ -13,10 +13,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::{error, info};
 
-use crate::agent::join::lookup::chain;
+use crate::agent::common::{AgentError, End, chain};
 use crate::agent::protocol::{Request, Response};
 use crate::agent::running::Parts;
-use crate::agent::{AgentError, End};
 use crate::datadir::DataDir;
 use crate::raft::Raft;
 use crate::state::RemovalEntry;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Sight;
+use crate::agent::common::members::{alive_servers, is_alone, other_servers};
 use crate::agent::membership::conflicts;
-use crate::agent::membership::duplicate;
 use crate::agent::running::Parts;
 use crate::raft::Status;
 use crate::types::{Member, MemberStatus, NodeId};
@@ -49,7 +49,7 @@ impl Gatherer {
             leaving: parts.why.leaving.borrow().clone(),
             removed: parts.why.removed.borrow().clone(),
             cluster: parts.membership.cluster(),
-            is_alone: duplicate::is_alone(&members, self.own),
+            is_alone: is_alone(&members, self.own),
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
             refusal: conflicts::refusal(&parts.gossip),
@@ -110,11 +110,7 @@ impl Gatherer {
     }
 
     fn servers(&self, members: &[Member]) -> Vec<String> {
-        let servers = members.iter().filter(|member| {
-            member.status == MemberStatus::Alive
-                && member.says.node_id != self.own
-                && member.says.server().is_some()
-        });
+        let servers = other_servers(members, self.own);
         servers.map(|member| member.says.name.to_string()).collect()
     }
 }
@@ -143,10 +139,7 @@ fn gone(members: &[Member]) -> Vec<(String, String)> {
 
 /// The voters by name, and whether gossip sees them alive.
 fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
-    let is_alive = |id| {
-        let mut alive = members.iter().filter(|m| m.status == MemberStatus::Alive);
-        alive.any(|m| m.says.server().is_some_and(|server| server.raft_id == id))
-    };
+    let is_alive = |id| alive_servers(members).any(|(_, server)| server.raft_id == id);
     let mut voters: Vec<Voter> = status
         .voters()
         .map(|voter| Voter {

@@ -4,7 +4,7 @@
 mod rate_limit;
 
 use std::collections::BTreeSet;
-use std::error::Error;
+use std::error::Error as _;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,6 +13,7 @@ use futures_util::{StreamExt as _, stream};
 use quorate_providers::{Answer, Contact, DnsError, Host, Io, Kind, Query, ResolveError, Retry};
 use tokio::time::timeout;
 
+use crate::agent::common::chain;
 use crate::join::Cost;
 use crate::types::Address;
 use crate::why::Gap;
@@ -285,18 +286,6 @@ fn explain(error: &ResolveError) -> Unresolved {
         kind: error.kind(),
         reason: chain(error),
     }
-}
-
-/// An error and its causes on one line.
-pub(crate) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
 }
 
 #[cfg(test)]

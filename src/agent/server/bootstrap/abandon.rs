@@ -4,7 +4,7 @@
 use tracing::warn;
 
 use super::Founding;
-use crate::agent::join::lookup::chain;
+use crate::agent::common::chain;
 use crate::bootstrap::{self, Decision, Ledger, Raft, Seat, Waiting};
 use crate::http::{Abandoned, NodeError};
 use crate::types::Reason;

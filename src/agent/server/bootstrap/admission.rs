@@ -1,7 +1,7 @@
 //! Decides which cluster's raft messages this server accepts.
 
 use super::Founding;
-use crate::agent::join::lookup;
+use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{self, Admission, Seat, Speech};
 
@@ -41,7 +41,7 @@ impl Founding {
             Admission::Adopt(next) => self
                 .write(&mut book, next)
                 .await
-                .map_err(|error| lookup::chain(&error)),
+                .map_err(|error| chain(&error)),
             Admission::Shut(why) => Err(why.to_string()),
         }
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::facts::lock;
+use crate::agent::common::lock;
 use crate::types::{Member, MemberStatus, NodeId};
 
 /// How long a living server may be silent. Chosen: it asks once a second and an answer may take a

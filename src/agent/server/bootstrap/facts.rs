@@ -2,12 +2,12 @@
 //! join sources.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::{Book, ByDisk, Founding};
+use crate::agent::common::lock;
 use crate::bootstrap::{
     Answer, Contact, Expectation, Fate, Own, Peer, Question, Raft, Says, Server, Standing, View,
 };
@@ -34,12 +34,6 @@ struct Word {
     /// Whether the server answered the last question.
     answered: bool,
     asked: Instant,
-}
-
-/// Takes a lock, also if a thread panicked while holding it: no holder can leave a half-finished
-/// change.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Heard {

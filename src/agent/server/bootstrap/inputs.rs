@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 
-use crate::agent::End;
+use crate::agent::common::End;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::bootstrap::{self, Server};

@@ -15,9 +15,9 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::{info, warn};
 
-use super::facts::lock;
 use super::unheard::Leader;
 use super::{Founding, messages};
+use crate::agent::common::lock;
 use crate::raft::Status;
 use crate::why::Said;
 

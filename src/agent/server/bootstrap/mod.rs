@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Notify, watch};
 use tracing::{debug, info, warn};
 
-use crate::agent::End;
+use crate::agent::common::{End, chain, lock};
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Seat, Speech,
@@ -122,7 +122,7 @@ impl Founding {
             self.log_promise(from, &next);
             let written = self.write(&mut book, next).await;
             written.inspect_err(|error| {
-                warn!(target: "agent.server", error = %crate::agent::chain(error),
+                warn!(target: "agent.server", error = %chain(error),
                     "cannot record the answer to a bootstrap proposal; not answering");
             })?;
         }
@@ -149,7 +149,7 @@ impl Founding {
     async fn hear_raft(&self) {
         self.rooms.raft.has_spoken().await;
         if let Err(error) = self.book.lock().await.note_spoken().await {
-            warn!(target: "agent.server", error = %crate::agent::chain(&error),
+            warn!(target: "agent.server", error = %chain(&error),
                 "cannot remove the marker of an empty raft log; the next start will");
         }
     }
@@ -176,7 +176,7 @@ impl Founding {
                     }
                 }
                 Err(error) => {
-                    warn!(target: "agent.server", error = %crate::agent::chain(&error),
+                    warn!(target: "agent.server", error = %chain(&error),
                         "cannot carry out the bootstrap step, will retry");
                     tokio::time::sleep(ERROR_PAUSE).await;
                 }
@@ -295,7 +295,7 @@ impl Founding {
         });
         let answers = futures_util::future::join_all(asked).await;
         let members = self.rooms.gossip.members();
-        let mut heard = facts::lock(&self.heard);
+        let mut heard = lock(&self.heard);
         heard.forget_strangers(&members);
         for (question, answer) in answers {
             heard.note(&question, answer);

@@ -8,7 +8,8 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
-use super::{ASK_DEADLINE, Founding, FoundingError, facts};
+use super::{ASK_DEADLINE, Founding, FoundingError};
+use crate::agent::common::lock;
 use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
@@ -70,7 +71,7 @@ impl Founding {
             }
             match timeout_at(until, answers.next()).await {
                 Ok(Some(Some(answer))) => {
-                    facts::lock(&self.heard).note_standing(answer.from, Some(answer.standing));
+                    lock(&self.heard).note_standing(answer.from, Some(answer.standing));
                     tally.hear(&answer);
                 }
                 Ok(Some(None)) => {}

@@ -17,8 +17,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::facts::lock;
 use super::{ASK_DEADLINE, Founding, messages};
+use crate::agent::common::lock;
 use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::http::RaftPeer;
 use crate::types::{Member, MemberStatus, RaftId};

@@ -10,13 +10,11 @@
 //! see [ADR 12](crate::docs::adr::adr_0012_recovery).
 
 mod backup;
-mod error;
-mod interrupted;
 mod peers_json;
 mod steps;
 
-pub use error::RecoverError;
-pub use interrupted::{BrokenOff, Left};
+pub use crate::agent::common::error::interrupted::{BrokenOff, Left};
+pub use crate::agent::common::error::recover::RecoverError;
 pub use steps::{Done, Recovery, Step};
 
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::BrokenOff;
+use super::interrupted::BrokenOff;
 use crate::datadir::DataDirError;
 use crate::raft::offline::OfflineError;
 use crate::types::RaftId;
@@ -87,14 +87,14 @@ pub enum RecoverError {
 
 impl RecoverError {
     /// Words a held lock as this module's own error.
-    pub(super) fn opening(error: DataDirError) -> Self {
+    pub(crate) fn opening(error: DataDirError) -> Self {
         match error {
             DataDirError::Locked { dir, pid } => Self::Running { dir, pid },
             other => Self::DataDir(other),
         }
     }
 
-    pub(super) fn file(
+    pub(crate) fn file(
         operation: &'static str,
         path: impl Into<PathBuf>,
     ) -> impl FnOnce(io::Error) -> Self {

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use super::RecoverError;
-use crate::agent::chain;
+use super::recover::RecoverError;
+use crate::agent::common::chain;
 
 /// A recovery that failed before its end.
 #[derive(Debug)]

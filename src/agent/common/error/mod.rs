@@ -1,0 +1,150 @@
+//! Why an agent does not start, and why it ends.
+
+pub(crate) mod interrupted;
+pub(crate) mod recover;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use crate::datadir::DataDirError;
+use crate::dns::DnsError;
+use crate::gossip::{GossipError, KeyError};
+use crate::raft::RaftError;
+use crate::rpc::RpcError;
+use crate::tls::TlsError;
+
+/// Why an agent ended without being stopped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum End {
+    /// It left the cluster, as an operator asked.
+    Left,
+    /// The bootstrap proposal that it had promised to has failed. Start it again with the same
+    /// configuration: it deletes the raft state of that proposal and is blank again.
+    Restart,
+    /// A part of the agent failed; the text says which part and why.
+    Failed(String),
+}
+
+/// Why an agent does not start. Nothing is left running.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AgentError {
+    /// The data directory.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The gossip port.
+    #[error(transparent)]
+    Gossip(#[from] GossipError),
+    /// The server port.
+    #[error(transparent)]
+    Rpc(#[from] RpcError),
+    /// A certificate, a key, or the settings about them.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// The raft log of a cluster member is gone. With its old raft id the server could vote twice
+    /// in one term, and acknowledged writes could be lost.
+    #[error(
+        "the data directory {} belongs to a member of a cluster, but its raft log is gone; remove \
+         the whole directory, and the server comes back as a new one",
+        dir.display()
+    )]
+    LogLost {
+        /// The data directory.
+        dir: PathBuf,
+    },
+    /// An operator removed this server from its cluster; the text says when, and what to do.
+    #[error("{0}")]
+    Removed(String),
+    /// The server was away for longer than `server_rejoin_age_max`. The text begins like Consul's.
+    #[error(
+        "refusing to rejoin cluster because server has been offline for more than the configured \
+         server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the setting \
+         if the other servers were off as well, for their data may be in {} alone; only if the others \
+         run and serve, remove that directory, and this server comes back as a new one",
+        dir.display()
+    )]
+    TooOld {
+        /// Hours since the server last ran.
+        hours: u64,
+        /// The value of `server_rejoin_age_max`.
+        max_hours: u64,
+        /// The data directory.
+        dir: PathBuf,
+    },
+    /// The gossip key.
+    #[error("encrypt")]
+    Key(#[from] KeyError),
+    /// Raft.
+    #[error(transparent)]
+    Raft(#[from] RaftError),
+    /// A recovery that was interrupted, or one that `peers.json` asks for.
+    #[error(transparent)]
+    Recover(#[from] recover::RecoverError),
+    /// The HTTP port.
+    #[error(
+        "listen on {addr} for the HTTP API; choose another address with -client or another port with -http-port"
+    )]
+    Http {
+        /// The configured address.
+        addr: SocketAddr,
+        /// The system's error.
+        source: std::io::Error,
+    },
+    /// The HTTPS port cannot be opened.
+    #[error(
+        "listen on {addr} for the API over HTTPS; choose another address with addresses.https or another \
+         port with -https-port"
+    )]
+    Https {
+        /// The address to listen on.
+        addr: SocketAddr,
+        /// The operating system's error.
+        source: std::io::Error,
+    },
+    /// A unix socket of the API cannot be opened.
+    #[error(
+        "listen on unix://{} for the API, an address set by addresses.http or addresses.https",
+        path.display()
+    )]
+    Socket {
+        /// The socket's path.
+        path: PathBuf,
+        /// The operating system's error, or what exists at that path.
+        source: std::io::Error,
+    },
+    /// The ports of DNS.
+    #[error(transparent)]
+    Dns(#[from] DnsError),
+    /// The gossip port or the server port cannot be opened.
+    #[error("listen on {addr} for other agents, an address set by {setting}")]
+    Listen {
+        /// The configured address.
+        addr: SocketAddr,
+        /// The flags that set the address.
+        setting: &'static str,
+        /// The system's error.
+        source: std::io::Error,
+    },
+    /// An entry of `start_join` or `retry_join` cannot be parsed.
+    #[error("{setting} `{entry}`: {reason}")]
+    Source {
+        /// The name of the setting.
+        setting: &'static str,
+        /// The entry, with secrets masked.
+        entry: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// Another file that the agent needs.
+    #[error("{what}: {source}")]
+    File {
+        /// Operation and file.
+        what: String,
+        /// The system's error.
+        source: std::io::Error,
+    },
+    /// The process cannot register its signal handlers.
+    #[error("listen to signals: {0}")]
+    Signals(#[source] std::io::Error),
+}

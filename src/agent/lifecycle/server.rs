@@ -1,0 +1,190 @@
+//! The parts that only a server has, before its tasks run.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, watch};
+
+use super::start::Ground;
+use crate::agent::common::{AgentError, End};
+use crate::agent::membership::evidence::Evidence;
+use crate::agent::protocol::transport::RpcTransport;
+use crate::agent::server::bootstrap::{Book, Founding, Rooms, Terms};
+use crate::agent::server::{recover, rejoin_age, removed};
+use crate::bootstrap::{Expectation, Safety};
+use crate::config::{BootstrapSafety, Config};
+use crate::gossip::Gossip;
+use crate::host::Storage;
+use crate::raft::{Raft, RaftConfig};
+use crate::rpc::{Limits, Listener};
+use crate::types::ServerRole;
+
+/// Raft's folder in the data directory.
+const RAFT_DIR: &str = "raft";
+
+/// The parts that only a server has, before its tasks run.
+pub(crate) struct Server {
+    pub(crate) raft: Raft,
+    pub(crate) listener: Listener,
+    pub(crate) terms: Terms,
+    pub(crate) book: Book,
+    pub(crate) role: ServerRole,
+}
+
+impl Server {
+    /// Creates the bootstrap driver and the server port.
+    pub(crate) fn found(
+        self,
+        gossip: &Gossip,
+        ground: &Ground,
+        evidence: watch::Receiver<Evidence>,
+        end: &mpsc::Sender<End>,
+    ) -> (Arc<Founding>, Listener) {
+        let rooms = Rooms {
+            raft: self.raft,
+            gossip: gossip.clone(),
+            pool: ground.pool.clone(),
+            membership: Arc::clone(&ground.membership),
+            evidence,
+            end: end.clone(),
+        };
+        let founding = Founding::new(self.terms, rooms, self.book);
+        (Arc::new(founding), self.listener)
+    }
+}
+
+/// Opens the server port, the bootstrap record and raft.
+///
+/// # Errors
+/// If one of them cannot be opened, or the raft log is gone.
+pub(crate) async fn open(config: &Config, ground: &Ground) -> Result<Server, AgentError> {
+    let bind = SocketAddr::new(config.bind_addr, config.ports.server);
+    let limits = Limits {
+        drain: config.leave_drain_time,
+        ..Limits::default()
+    };
+    let identity = ground.identity.clone();
+    let listener = Listener::with_limits(&*ground.host, bind, identity, limits)?;
+    let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
+    let prepared = ground.dir.work(|dir| {
+        // Before any file of raft is written: without a raft id, such files would look like those
+        // of another server.
+        recover::before_ids(dir)?;
+        let raft_id = dir.raft_id()?;
+        recover::at_start(dir)?;
+        removed::check(dir, raft_id)?;
+        Ok::<_, AgentError>(raft_id)
+    });
+    let raft_id = prepared.await?;
+    let book = open_book(ground).await?;
+    if book.ledger().raft_cluster().is_some() {
+        let (max, now_ms) = (config.server_rejoin_age_max, ground.host.now_ms());
+        let checking = ground
+            .dir
+            .work(move |dir| rejoin_age::check(dir, raft_id, max, now_ms));
+        checking.await?;
+    }
+    let transport = RpcTransport {
+        pool: ground.pool.clone(),
+        speech: book.speech(),
+        lives: ground.lives.clone(),
+    };
+    let settings = RaftConfig {
+        multiplier: config.raft_multiplier.into(),
+        snapshot_threshold: config.raft_snapshot_threshold,
+        trailing_logs: config.raft_trailing_logs,
+    };
+    let storage = ground.dir.storage();
+    let raft = Raft::start(settings, raft_id, storage, Arc::new(transport)).await?;
+    check_log(ground, &book, &raft).await?;
+    let role = ServerRole {
+        raft_id,
+        rpc_addr,
+        expect: config.bootstrap_expect,
+        bootstrap: config.founds_alone(),
+    };
+    let terms = terms(config, ground, &role);
+    Ok(Server {
+        raft,
+        listener,
+        terms,
+        book,
+        role,
+    })
+}
+
+/// Refuses a cluster member whose raft log is gone. A server that stopped between entering its
+/// cluster and raft's first write has lost nothing.
+async fn check_log(ground: &Ground, book: &Book, raft: &Raft) -> Result<(), AgentError> {
+    if !raft.is_pristine().await? {
+        return Ok(book.note_spoken().await?);
+    }
+    if book.ledger().cluster().is_some() && !book.is_unspoken().await? {
+        let dir = ground.dir.path().map(PathBuf::from).unwrap_or_default();
+        return Err(AgentError::LogLost { dir });
+    }
+    Ok(())
+}
+
+/// Opens the bootstrap record, and brings the record `cluster` in line with it.
+async fn open_book(ground: &Ground) -> Result<Book, AgentError> {
+    let mut book = Book::open(ground.dir.clone()).await?;
+    if book.is_wiping() {
+        wipe(ground.dir.storage()).await?;
+        let wiped = book.ledger().wiped();
+        book.write(wiped).await?;
+    }
+    match (book.ledger().cluster(), ground.former) {
+        (Some(cluster), _) => ground.membership.enter(cluster).await?,
+        (None, Some(former)) => {
+            // A data directory that a client used belongs to its cluster, so this server must not
+            // create another one.
+            if let Some(heard) = book.ledger().with_heard(former) {
+                book.write(heard).await?;
+            }
+        }
+        (None, None) => {}
+    }
+    Ok(book)
+}
+
+/// Deletes the raft state of a failed proposal: one entry that was never committed, and the votes.
+async fn wipe(storage: Storage) -> Result<(), AgentError> {
+    let place = storage.clone();
+    let wiped = storage.work(move || match place {
+        Storage::Directory(dir) => match std::fs::remove_dir_all(dir.join(RAFT_DIR)) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        },
+        Storage::Store(store) => store.clear(RAFT_DIR),
+        Storage::Nowhere => Ok(()),
+    });
+    wiped.await.map_err(|source| AgentError::File {
+        what: "delete the raft state of a failed bootstrap, the folder raft of the data directory"
+            .to_owned(),
+        source,
+    })
+}
+
+fn terms(config: &Config, ground: &Ground, role: &ServerRole) -> Terms {
+    let expectation = match (role.bootstrap, role.expect) {
+        (true, _) => Expectation::Alone,
+        (false, Some(expect)) => Expectation::Servers(expect),
+        (false, None) => Expectation::Nothing,
+    };
+    Terms {
+        server: crate::bootstrap::Server {
+            node_id: ground.node_id,
+            raft_id: role.raft_id,
+            name: config.node_name.clone(),
+            rpc_addr: role.rpc_addr,
+        },
+        expectation,
+        safety: match config.bootstrap_safety {
+            BootstrapSafety::Strict => Safety::Strict,
+            BootstrapSafety::Majority => Safety::Majority,
+            BootstrapSafety::Open => Safety::Open,
+        },
+    }
+}
