@@ -7,8 +7,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use super::stats;
+use crate::agent::protocol::call;
 use crate::agent::protocol::upgrade;
-use crate::agent::protocol::{Request, Response};
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::config::{HttpConfig, UiConfig};
@@ -30,19 +30,6 @@ impl AgentNode {
     pub(crate) const fn new(parts: Arc<Parts>) -> Self {
         Self { parts }
     }
-
-    async fn change(&self, request: Request) -> Result<(), NodeError> {
-        match self.parts.router.ask(request).await? {
-            Response::Changed => Ok(()),
-            _ => Err(unexpected()),
-        }
-    }
-}
-
-/// The answer does not fit the request. It is not shown, because it may contain values.
-fn unexpected() -> NodeError {
-    let text = "a server answered something else than was asked; do all run the same version?";
-    NodeError::Failed(text.to_owned())
 }
 
 impl Node for AgentNode {
@@ -65,22 +52,14 @@ impl Node for AgentNode {
             // A program that sees a leader may expect this node in the catalogue, so no leader is
             // reported before that.
             let is_listed = *self.parts.registered.borrow();
-            match self.parts.router.ask(Request::Leader).await? {
-                Response::Leader(leader) => Ok(leader.filter(|_| is_listed)),
-                _ => Err(unexpected()),
-            }
+            let leader = self.parts.router.ask(call::leader()).await?;
+            Ok(leader.filter(|_| is_listed))
         }
         .boxed()
     }
 
     fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>> {
-        async {
-            match self.parts.router.ask(Request::Peers).await? {
-                Response::Peers(peers) => Ok(peers),
-                _ => Err(unexpected()),
-            }
-        }
-        .boxed()
+        self.parts.router.ask(call::peers()).boxed()
     }
 
     fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
@@ -105,13 +84,7 @@ impl Node for AgentNode {
     }
 
     fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
-        async {
-            match self.parts.router.ask(Request::Write(command)).await? {
-                Response::Written(applied) => Ok(applied),
-                _ => Err(unexpected()),
-            }
-        }
-        .boxed()
+        self.parts.router.ask(call::write(command)).boxed()
     }
 
     fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
@@ -119,14 +92,11 @@ impl Node for AgentNode {
             let older = upgrade::for_older(&read.query, &self.parts.gossip.members());
             let is_translated = older.is_some();
             read.query = older.unwrap_or(read.query);
-            match self.parts.router.ask(Request::Read(read)).await? {
-                Response::Found(found) if is_translated => Ok(Found {
-                    answer: upgrade::from_older(found.answer),
-                    ..found
-                }),
-                Response::Found(found) => Ok(found),
-                _ => Err(unexpected()),
+            let mut found = self.parts.router.ask(call::read(read)).await?;
+            if is_translated {
+                found.answer = upgrade::from_older(found.answer);
             }
+            Ok(found)
         }
         .boxed()
     }
@@ -135,50 +105,33 @@ impl Node for AgentNode {
         &self,
         id: SessionId,
     ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
-        async move {
-            match self.parts.router.ask(Request::RenewSession(id)).await? {
-                Response::Session(entry) => Ok(entry),
-                _ => Err(unexpected()),
-            }
-        }
-        .boxed()
+        self.parts.router.ask(call::renew_session(id)).boxed()
     }
 
     fn raft_configuration(
         &self,
         stale: bool,
     ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>> {
-        async move {
-            match self
-                .parts
-                .router
-                .ask(Request::RaftConfiguration { stale })
-                .await?
-            {
-                Response::RaftConfiguration(configuration) => Ok(configuration),
-                _ => Err(unexpected()),
-            }
-        }
-        .boxed()
+        self.parts
+            .router
+            .ask(call::raft_configuration(stale))
+            .boxed()
     }
 
     fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>> {
-        async {
-            match self.parts.router.ask(Request::Autopilot).await? {
-                Response::Autopilot(report) => Ok(report),
-                _ => Err(unexpected()),
-            }
-        }
-        .boxed()
+        self.parts.router.ask(call::autopilot()).boxed()
     }
 
     fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
         let through = self.parts.config.node_name.clone();
-        self.change(Request::RemoveServer { peer, through }).boxed()
+        self.parts
+            .router
+            .ask(call::remove_server(peer, through))
+            .boxed()
     }
 
     fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.change(Request::TransferLeader(to)).boxed()
+        self.parts.router.ask(call::transfer_leader(to)).boxed()
     }
 
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {

@@ -74,7 +74,7 @@ impl ServerPort {
                 self.founding.note_question();
                 Ok(self.local.answer(&request).await)
             }
-            request => Ok(match self.router.ask(request).await {
+            request => Ok(match self.router.forward(request).await {
                 Ok(response) => response,
                 Err(NodeError::NoLeader) if self.router.is_stopping() => Response::NotLeader,
                 Err(error) => Response::Failed(error),

@@ -1,8 +1,10 @@
 //! The protocol between agents on the server port (8300): `postcard` in the frames of the module
 //! `rpc`.
 //!
-//! New variants are added at the end, and existing ones never change.
+//! New variants are added at the end, and existing ones never change. A new request also gets a
+//! row in [`call`], which ties it to its answer.
 
+pub(crate) mod call;
 pub(crate) mod generations;
 pub(crate) mod transport;
 pub(crate) mod upgrade;
@@ -42,7 +44,8 @@ pub(crate) enum Request {
         /// Answer from this server's own copy, without asking the leader.
         stale: bool,
     },
-    /// Like `RemoveServer`, from an older agent that does not send its name.
+    /// Like `RemoveServer` without a name. No release sends it, but removing the variant would
+    /// renumber the following ones.
     RemovePeer(PeerName),
     /// Hands leadership to the server with this node id or raft id, or to any server.
     TransferLeader(Option<String>),
@@ -162,7 +165,7 @@ pub(crate) enum Response {
     /// For `Removal`: the record of the removal, if this server was removed.
     Removal(Option<RemovalEntry>),
     /// For `Why`.
-    Why(Word),
+    Why(WireReason),
     /// For `Autopilot`.
     Autopilot(AutopilotReport),
     /// For `RenewSession`; `None` if there is no such session.
@@ -172,7 +175,7 @@ pub(crate) enum Response {
 /// A reason in transit. The code is text, so that newer versions can send codes that this one does
 /// not know.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Word {
+pub(crate) struct WireReason {
     /// The reason code.
     pub(crate) code: String,
     /// One line with names.
@@ -181,7 +184,7 @@ pub(crate) struct Word {
     pub(crate) missing: Vec<String>,
 }
 
-impl From<Said> for Word {
+impl From<Said> for WireReason {
     fn from(said: Said) -> Self {
         Self {
             code: said.reason.code().to_owned(),
@@ -191,13 +194,13 @@ impl From<Said> for Word {
     }
 }
 
-impl From<Word> for Said {
+impl From<WireReason> for Said {
     /// An unknown code means that the cluster does not serve. The sender's own line is kept.
-    fn from(word: Word) -> Self {
+    fn from(wire: WireReason) -> Self {
         Self {
-            reason: word.code.parse().unwrap_or(Reason::NoLeader),
-            line: word.line,
-            missing: word.missing,
+            reason: wire.code.parse().unwrap_or(Reason::NoLeader),
+            line: wire.line,
+            missing: wire.missing,
         }
     }
 }

@@ -8,8 +8,9 @@ use futures_util::future::BoxFuture;
 
 use tokio::sync::watch;
 
+use super::RaftMessage;
+use super::call::{self, CallError};
 use super::generations::Lives;
-use super::{self, Envelope, RaftMessage, Request, Response};
 use crate::bootstrap::Speech;
 use crate::raft::{Peer, Transport, TransportError};
 use crate::rpc::{Pool, RpcError};
@@ -47,44 +48,30 @@ impl Transport for RpcTransport {
                 has_committed,
                 message: payload,
             };
-            let envelope = Envelope {
-                is_last_hop: true,
-                request: Request::Raft(message),
-            };
-            let payload =
-                protocol::encode(&envelope).map_err(|error| unreachable(error.to_string()))?;
-            let answer = self
-                .pool
-                .call(to.rpc_addr, payload, deadline)
-                .await
-                .map_err(translate)?;
-            match protocol::decode(&answer) {
-                Ok(Response::Raft(answer)) => self
-                    .lives
-                    .check_raft(target, answer.generation)
-                    .map(|()| answer.message)
-                    .map_err(|stale| TransportError::Refused {
-                        reason: stale.to_string(),
-                    }),
-                Ok(Response::Failed(error)) => Err(TransportError::Refused {
-                    reason: error.to_string(),
+            let sent = call::raft(message).send(&self.pool, to.rpc_addr, deadline);
+            let answer = sent.await.map_err(translate)?;
+            match self.lives.check_raft(target, answer.generation) {
+                Ok(()) => Ok(answer.message),
+                Err(stale) => Err(TransportError::Refused {
+                    reason: stale.to_string(),
                 }),
-                Ok(other) => Err(unreachable(format!("not an answer to raft: {other:?}"))),
-                Err(error) => Err(unreachable(error.to_string())),
             }
         }
         .boxed()
     }
 }
 
-fn translate(error: RpcError) -> TransportError {
+fn translate(error: CallError) -> TransportError {
     match error {
-        RpcError::Deadline { .. } => TransportError::TimedOut,
-        RpcError::Refused { source, .. } => TransportError::Refused {
+        CallError::Rpc(RpcError::Deadline { .. }) => TransportError::TimedOut,
+        CallError::Rpc(RpcError::Refused { source, .. }) => TransportError::Refused {
             reason: source.reason,
         },
-        RpcError::ClusterConflict { conflict, .. } => TransportError::Refused {
+        CallError::Rpc(RpcError::ClusterConflict { conflict, .. }) => TransportError::Refused {
             reason: conflict.to_string(),
+        },
+        CallError::Failed(error) => TransportError::Refused {
+            reason: error.to_string(),
         },
         other => TransportError::Unreachable {
             reason: other.to_string(),

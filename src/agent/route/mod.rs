@@ -21,6 +21,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use crate::agent::common::members::alive_servers;
+use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
@@ -69,7 +70,12 @@ impl Router {
     /// # Errors
     /// `NoServers`, at once, on a client that knows none. Otherwise the error of the last attempt,
     /// when the hold time is over.
-    pub(crate) async fn ask(&self, request: Request) -> Result<Response, NodeError> {
+    pub(crate) async fn ask<T>(&self, call: Call<T>) -> Result<T, NodeError> {
+        (call.answer)(self.forward(call.request).await?)
+    }
+
+    /// Like [`Self::ask`], for another agent's request, whose response is passed on as it is.
+    pub(crate) async fn forward(&self, request: Request) -> Result<Response, NodeError> {
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;
         loop {
@@ -170,22 +176,6 @@ impl Router {
             self.order.failed(server);
         }
         tried
-    }
-
-    /// Asks one particular server; `None` if it does not answer.
-    pub(crate) async fn ask_at(
-        &self,
-        server: SocketAddr,
-        request: &Request,
-        patience: Duration,
-    ) -> Option<Response> {
-        match self
-            .send(server, request, true, Instant::now() + patience)
-            .await
-        {
-            Try::Answer(response) => Some(response),
-            Try::Again(_) | Try::Fatal(_) => None,
-        }
     }
 
     /// Addresses of the servers that are alive in gossip.

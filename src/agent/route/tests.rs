@@ -224,7 +224,7 @@ async fn a_question_to_a_server_that_is_gone_is_asked_elsewhere() {
         servers[0].gossip.stop().await;
     };
     let (answer, ()) = within(futures_util::future::join(
-        router.ask(Request::Leader),
+        router.forward(Request::Leader),
         leave,
     ))
     .await;
@@ -240,7 +240,7 @@ async fn a_server_that_does_not_answer_a_question_is_asked_last_from_then_on() {
     let router = router(&gossip, LONG);
     prefer(&router, &servers[0]);
     for _ in 0..5 {
-        within(router.ask(write())).await.unwrap();
+        within(router.forward(write())).await.unwrap();
     }
     assert_eq!([servers[0].count(), servers[1].count()], [1, 5]);
 }
@@ -251,7 +251,7 @@ async fn while_nobody_leads_a_request_is_held_for_its_time_and_no_longer() {
     let hold = Duration::from_millis(400);
     let short = router(&gossip, hold);
     let began = Instant::now();
-    let refused = within(short.ask(write())).await;
+    let refused = within(short.forward(write())).await;
     assert!(matches!(refused, Err(NodeError::NoLeader)), "{refused:?}");
     assert!(
         began.elapsed() >= hold.saturating_sub(PAUSE_MAX),
@@ -265,7 +265,11 @@ async fn while_nobody_leads_a_request_is_held_for_its_time_and_no_longer() {
         asked.wait_for(|asked| *asked > before + 1).await.unwrap();
         *servers[0].script.act.lock().unwrap() = IS_LED;
     };
-    let (answer, ()) = within(futures_util::future::join(patient.ask(write()), election)).await;
+    let (answer, ()) = within(futures_util::future::join(
+        patient.forward(write()),
+        election,
+    ))
+    .await;
     assert!(matches!(answer, Ok(Response::Written(_))), "{answer:?}");
 }
 
@@ -281,7 +285,7 @@ async fn a_change_that_was_under_way_when_its_server_died_is_in_doubt_and_not_ma
             asked.wait_for(|asked| *asked > 0).await.unwrap();
             servers[0].die().await;
         };
-        let (answer, ()) = within(futures_util::future::join(router.ask(change), death)).await;
+        let (answer, ()) = within(futures_util::future::join(router.forward(change), death)).await;
         let text = answer.unwrap_err().to_string();
         assert!(text.contains("may or may not have been"), "{text}");
         assert_eq!(servers[1].count(), 0);
@@ -319,7 +323,7 @@ async fn a_read_at_a_server_that_hangs_is_asked_elsewhere() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
     prefer(&router, &servers[0]);
-    let told = within(router.ask(Request::Peers)).await;
+    let told = within(router.forward(Request::Peers)).await;
     assert!(matches!(told, Ok(Response::Peers(_))), "{told:?}");
     assert_eq!(servers[0].count(), 2, "the read, and whether it is there");
     assert_eq!(router.order.first(&router.servers()), Some(servers[1].addr));

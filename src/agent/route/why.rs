@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::Router;
 use crate::agent::common::chain;
-use crate::agent::protocol::{self, Envelope, Request, Response};
+use crate::agent::protocol::call;
 use crate::http::NodeError;
 use crate::types::MemberStatus;
 use crate::why::{Said, ServerWord, Told};
@@ -76,21 +76,11 @@ impl Router {
     }
 
     async fn call_why(&self, server: SocketAddr) -> Result<Told, String> {
-        let envelope = Envelope {
-            is_last_hop: true,
-            request: Request::Why,
-        };
-        let payload = protocol::encode(&envelope).map_err(|error| error.to_string())?;
-        let answer = self.pool.call(server, payload, WHY_DEADLINE).await;
-        let answer = answer.map_err(|error| chain(&error))?;
-        match protocol::decode(&answer) {
-            Ok(Response::Why(word)) => Ok(Told {
-                by: server.to_string(),
-                said: word.into(),
-            }),
-            Ok(_) => Err(format!("{server} gave an answer to another question")),
-            Err(error) => Err(format!("answer of {server}: {error}")),
-        }
+        let said = call::why().send(&self.pool, server, WHY_DEADLINE).await;
+        Ok(Told {
+            by: server.to_string(),
+            said: said.map_err(|error| chain(&error))?,
+        })
     }
 }
 

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 
 use super::{Parts, handed_over};
 use crate::agent::common::{End, chain};
-use crate::agent::protocol::{Request, Response};
+use crate::agent::protocol::call;
 use crate::agent::server::leader::{peers, servers};
 use crate::autopilot::{Peer, Server, breaks_quorum};
 use crate::datadir::DataDir;
@@ -93,11 +93,10 @@ impl Parts {
     async fn answering(&self, servers: Vec<Server>, own: RaftId) -> Vec<Server> {
         let asked = servers.into_iter().map(|mut server| async move {
             if server.status == MemberStatus::Alive && server.raft_id != own {
-                let answer = self
-                    .router
-                    .ask_at(server.addr, &Request::Leader, ANSWER_WITHIN)
+                let answer = call::leader()
+                    .send(self.router.pool(), server.addr, ANSWER_WITHIN)
                     .await;
-                if answer.is_none() {
+                if answer.is_err() {
                     server.status = MemberStatus::Failed;
                 }
             }
@@ -191,13 +190,7 @@ impl Parts {
     }
 
     async fn is_in_configuration(&self, own: RaftId) -> bool {
-        match self
-            .router
-            .ask(Request::RaftConfiguration { stale: false })
-            .await
-        {
-            Ok(Response::RaftConfiguration(now)) => now.peers.iter().any(|p| p.raft_id == own),
-            _ => true,
-        }
+        let now = self.router.ask(call::raft_configuration(false)).await;
+        now.map_or(true, |now| now.peers.iter().any(|peer| peer.raft_id == own))
     }
 }

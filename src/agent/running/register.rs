@@ -15,8 +15,8 @@ use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::agent::protocol::call;
 use crate::agent::protocol::upgrade;
-use crate::agent::protocol::{Request, Response};
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
 use crate::config::Config;
@@ -79,17 +79,11 @@ impl AgentCatalogue {
             min_index: newer_than,
             wait: LOOK_WITHIN,
         };
-        match self.router.ask(Request::Read(read)).await? {
-            Response::Found(found) => Ok(found),
-            _ => Err(unexpected()),
-        }
+        self.router.ask(call::read(read)).await
     }
 
     async fn write(&self, command: Command) -> Result<Applied, NodeError> {
-        match self.router.ask(Request::Write(command)).await? {
-            Response::Written(applied) => Ok(applied),
-            _ => Err(unexpected()),
-        }
+        self.router.ask(call::write(command)).await
     }
 
     /// Writes only the node, in the format of version 0.1, unless the catalogue has it already.
@@ -103,10 +97,6 @@ impl AgentCatalogue {
         }
         self.write(Command::RegisterNode(record)).await.map(drop)
     }
-}
-
-fn unexpected() -> NodeError {
-    NodeError::Failed("a server answered something else than was asked".to_owned())
 }
 
 impl Catalogue for AgentCatalogue {
@@ -139,7 +129,7 @@ impl Catalogue for AgentCatalogue {
             let found = found.map_err(|error| error.to_string())?;
             match found.answer {
                 Answer::NodeItems(items) => Ok((found.index, items)),
-                _ => Err(unexpected().to_string()),
+                _ => Err("a server answered another query than was asked".to_owned()),
             }
         }
         .boxed()

@@ -14,7 +14,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::{error, info};
 
 use crate::agent::common::{AgentError, End, chain};
-use crate::agent::protocol::{Request, Response};
+use crate::agent::protocol::call;
 use crate::agent::running::Parts;
 use crate::datadir::DataDir;
 use crate::raft::Raft;
@@ -101,15 +101,10 @@ async fn ask(parts: &Parts, cluster: ClusterId, own: RaftId) -> Option<RemovalEn
     let servers = ours.filter_map(|member| member.says.server());
     let others = servers.filter(|server| server.raft_id != own);
     let asked = others.map(|server| async {
-        let request = Request::Removal(own);
-        match parts
-            .router
-            .ask_at(server.rpc_addr, &request, ASK_DEADLINE)
+        call::removal(own)
+            .send(parts.router.pool(), server.rpc_addr, ASK_DEADLINE)
             .await
-        {
-            Some(Response::Removal(said)) => said,
-            _ => None,
-        }
+            .ok()?
     });
     let answers = futures_util::future::join_all(asked).await;
     let mut said = answers.into_iter().flatten();

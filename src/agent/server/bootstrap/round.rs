@@ -5,12 +5,12 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rand::RngExt as _;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
 use super::{ASK_DEADLINE, Founding, FoundingError};
 use crate::agent::common::lock;
-use crate::agent::protocol::{self, Envelope, Request, Response};
+use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
 use crate::rpc::Pool;
@@ -125,17 +125,8 @@ pub(super) async fn send(
     message: Message,
     deadline: Duration,
 ) -> Option<Answer> {
-    let envelope = Envelope {
-        is_last_hop: true,
-        request: Request::Founding(message),
-    };
-    let payload = protocol::encode(&envelope).ok()?;
-    let call = pool.call(to.rpc_addr, payload, deadline);
-    let answer = timeout(deadline, call).await.ok()?.ok()?;
-    match protocol::decode(&answer) {
-        Ok(Response::Founding(answer)) => Some(answer),
-        _ => None,
-    }
+    let sent = call::bootstrap(message).send(pool, to.rpc_addr, deadline);
+    sent.await.ok()
 }
 
 /// The members' addresses, in the form of Consul's log.

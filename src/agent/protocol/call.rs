@@ -1,0 +1,125 @@
+//! Typed requests: a [`Call<T>`] is a request whose answer is a `T`.
+//!
+//! The table at the end pairs each request with its response, so callers never see a [`Response`].
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Envelope, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode};
+use crate::bootstrap;
+use crate::http::{AutopilotReport, Found, NodeError, PeerName, RaftConfiguration, Read};
+use crate::rpc::{Pool, RpcError};
+use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
+use crate::types::{NodeName, RaftId, SessionId};
+use crate::why::Said;
+
+/// A request whose answer is a `T`.
+pub(crate) struct Call<T> {
+    /// What is sent.
+    pub(crate) request: Request,
+    /// Takes the answer out of the response.
+    pub(crate) answer: fn(Response) -> Result<T, NodeError>,
+}
+
+/// Why a call to one server has no answer.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CallError {
+    /// The server was not reached, or did not answer in time.
+    #[error(transparent)]
+    Rpc(RpcError),
+    /// The request or the response is malformed.
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    /// The server answered with an error.
+    #[error(transparent)]
+    Failed(#[from] NodeError),
+}
+
+impl<T> Call<T> {
+    /// Sends the request once to this server, which does not forward it.
+    pub(crate) async fn send(
+        self,
+        pool: &Pool,
+        to: SocketAddr,
+        timeout: Duration,
+    ) -> Result<T, CallError> {
+        let payload = encode(&Envelope {
+            is_last_hop: true,
+            request: self.request,
+        })?;
+        let response = pool.call(to, payload, timeout).await;
+        let response = decode(&response.map_err(CallError::Rpc)?)?;
+        Ok((self.answer)(response)?)
+    }
+}
+
+/// The error for a response without the answer. The response is not shown: it may contain values.
+fn error_of(response: Response) -> NodeError {
+    match response {
+        Response::Failed(error) => error,
+        Response::NotLeader => NodeError::NoLeader,
+        _ => NodeError::Failed(
+            "a server answered something else than was asked; do all run the same version?"
+                .to_owned(),
+        ),
+    }
+}
+
+/// Defines one function per row: `name(arguments) -> Answer { request, response => answer }`.
+macro_rules! calls {
+    ($($name:ident($($arg:ident: $type:ty),*) -> $answer:ty {
+        $request:expr, $response:pat => $value:expr
+    })*) => {$(
+        pub(crate) fn $name($($arg: $type),*) -> Call<$answer> {
+            Call {
+                request: $request,
+                answer: |response| match response {
+                    $response => Ok($value),
+                    other => Err(error_of(other)),
+                },
+            }
+        }
+    )*};
+}
+
+calls! {
+    raft(message: RaftMessage) -> RaftAnswer {
+        Request::Raft(message), Response::Raft(answer) => answer
+    }
+    bootstrap(message: bootstrap::Message) -> bootstrap::Answer {
+        Request::Founding(message), Response::Founding(answer) => answer
+    }
+    write(command: Command) -> Applied {
+        Request::Write(command), Response::Written(applied) => applied
+    }
+    read(read: Read) -> Found {
+        Request::Read(read), Response::Found(found) => found
+    }
+    leader() -> Option<SocketAddr> {
+        Request::Leader, Response::Leader(leader) => leader
+    }
+    peers() -> Vec<SocketAddr> {
+        Request::Peers, Response::Peers(peers) => peers
+    }
+    raft_configuration(stale: bool) -> RaftConfiguration {
+        Request::RaftConfiguration { stale }, Response::RaftConfiguration(found) => found
+    }
+    transfer_leader(to: Option<String>) -> () {
+        Request::TransferLeader(to), Response::Changed => ()
+    }
+    remove_server(peer: PeerName, through: NodeName) -> () {
+        Request::RemoveServer { peer, through }, Response::Changed => ()
+    }
+    removal(server: RaftId) -> Option<RemovalEntry> {
+        Request::Removal(server), Response::Removal(entry) => entry
+    }
+    why() -> Said {
+        Request::Why, Response::Why(reason) => reason.into()
+    }
+    autopilot() -> AutopilotReport {
+        Request::Autopilot, Response::Autopilot(report) => report
+    }
+    renew_session(id: SessionId) -> Option<SessionEntry> {
+        Request::RenewSession(id), Response::Session(entry) => entry
+    }
+}
