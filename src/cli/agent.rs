@@ -6,7 +6,7 @@ use tracing::warn;
 
 use super::{Failure, World};
 use crate::agent::{Reload, chain};
-use crate::config::{self, Config, ConfigErrors, LogLevel, Mode};
+use crate::config::{self, Config, ConfigError, ConfigErrors, LogLevel, Mode};
 use crate::datadir::DataDir;
 use crate::host::raise_descriptor_limit;
 use crate::telemetry::{self, Format, Level, Outputs};
@@ -67,6 +67,17 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
         .map_err(|error| chain(&error))
 }
 
+/// The invalid values of a command line that also has unknown flags. Missing and contradicting
+/// settings are left out, because a misspelt flag may be their cause.
+pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
+    let errors = config::load(matches, check_query).err();
+    let errors = errors.iter().flat_map(ConfigErrors::iter);
+    errors
+        .filter(|error| matches!(error, ConfigError::Value { .. } | ConfigError::Shape { .. }))
+        .map(ToString::to_string)
+        .collect()
+}
+
 /// One line for each mistake.
 pub(super) fn refusal(errors: &ConfigErrors) -> Failure {
     let lines: Vec<String> = errors.iter().map(|error| format!("==> {error}")).collect();
@@ -80,16 +91,15 @@ fn in_one_line(errors: &ConfigErrors) -> String {
 
 fn banner(config: &Config, world: &mut World) {
     let is_server = config.mode == Mode::Server;
+    world.out.line("==> Starting Quorate agent...");
     let mut line = |name: &str, value: String| world.out.line(format!("{name:>22}: {value}"));
     let clients: Vec<String> = config
         .client_addrs
         .iter()
         .map(ToString::to_string)
         .collect();
-    let http = config
-        .ports
-        .http
-        .map_or_else(|| "-1".to_owned(), |port| port.to_string());
+    let ports = [config.ports.http, config.ports.https, config.dns.port];
+    let [http, https, dns] = ports.map(|port| port.map_or(-1, i32::from));
     line("Version", format!("'{}'", env!("CARGO_PKG_VERSION")));
     line("Node name", format!("'{}'", config.node_name));
     line("Datacenter", format!("'{}'", config.datacenter));
@@ -99,7 +109,10 @@ fn banner(config: &Config, world: &mut World) {
     );
     line(
         "Client Addr",
-        format!("[{}] (HTTP: {http})", clients.join(" ")),
+        format!(
+            "[{}] (HTTP: {http}, HTTPS: {https}, DNS: {dns})",
+            clients.join(" ")
+        ),
     );
     line(
         "Cluster Addr",

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::connect::{AgentOptions, ReadOptions};
+use super::format::{Format, print_json};
 use super::table::columns;
 use super::{Failure, World};
 use crate::http::{Client, ClientError, Got};
@@ -27,6 +28,12 @@ pub(super) enum Catalog {
 /// List the datacenters
 #[derive(Debug, clap::Args)]
 pub(super) struct Datacenters {
+    #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
+    read: ReadOptions,
+
     #[command(flatten)]
     agent: AgentOptions,
 }
@@ -55,6 +62,9 @@ pub(super) struct Nodes {
     service: Option<String>,
 
     #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
     read: ReadOptions,
 
     #[command(flatten)]
@@ -77,6 +87,9 @@ pub(super) struct Services {
     tags: bool,
 
     #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
     read: ReadOptions,
 
     #[command(flatten)]
@@ -84,18 +97,18 @@ pub(super) struct Services {
 }
 
 /// A node, alone or in a list of instances.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node {
     #[serde(rename = "ID")]
     id: String,
-    node: String,
+    #[serde(rename = "Node")]
+    name: String,
     address: String,
     datacenter: String,
-    #[serde(default)]
-    tagged_addresses: BTreeMap<String, String>,
+    tagged_addresses: Option<BTreeMap<String, String>>,
     #[serde(default, alias = "NodeMeta")]
-    meta: BTreeMap<String, String>,
+    meta: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -125,9 +138,16 @@ impl Catalog {
 impl Datacenters {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let got = client.get("/v1/catalog/datacenters", "", &[]).await;
+        let got = client
+            .get("/v1/catalog/datacenters", "", &self.read.params())
+            .await;
         let names: Vec<String> = read(got, "datacenters")?;
-        names.iter().for_each(|name| world.out.line(name));
+        if self.format.is_json() {
+            return print_json(&names, world);
+        }
+        for name in names {
+            world.out.line(name);
+        }
         Ok(())
     }
 }
@@ -148,7 +168,10 @@ impl Nodes {
             None => client.get("/v1/catalog/nodes", "", &params).await,
         };
         let mut nodes: Vec<Node> = read(got, "nodes")?;
-        nodes.dedup_by(|one, other| one.node == other.node);
+        nodes.dedup_by(|one, other| one.name == other.name);
+        if self.format.is_json() {
+            return print_json(&nodes, world);
+        }
         if nodes.is_empty() {
             world.out.problem(NO_NODES);
             return Ok(());
@@ -170,9 +193,11 @@ impl Nodes {
         if !self.detailed {
             id = id.chars().take(ID_SHOWN).collect();
         }
-        let mut row = vec![node.node, id, node.address, node.datacenter];
+        let mut row = vec![node.name, id, node.address, node.datacenter];
         if self.detailed {
-            row.extend([listed(&node.tagged_addresses), listed(&node.meta)]);
+            row.extend(
+                [node.tagged_addresses, node.meta].map(|pairs| listed(&pairs.unwrap_or_default())),
+            );
         }
         row
     }
@@ -182,6 +207,9 @@ impl Services {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let services = self.find(&client).await?;
+        if self.format.is_json() {
+            return print_json(&services, world);
+        }
         if services.is_empty() {
             world.out.problem(NO_SERVICES);
             return Ok(());

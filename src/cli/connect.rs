@@ -89,6 +89,14 @@ pub(super) struct AgentOptions {
                 QUORATE_TLS_SERVER_NAME, CONSUL_TLS_SERVER_NAME]"
     )]
     tls_server_name: Option<String>,
+
+    /// Belongs to Consul Enterprise: only `default` is accepted
+    #[arg(long = "namespace", hide = true, value_parser = only_default)]
+    _namespace: Option<String>,
+
+    /// Belongs to Consul Enterprise: only `default` is accepted
+    #[arg(long = "partition", hide = true, value_parser = only_default)]
+    _partition: Option<String>,
 }
 
 /// Options of commands that the servers carry out.
@@ -98,6 +106,10 @@ pub(super) struct ServerOptions {
     /// Datacenter whose servers are used [default: the agent's]
     #[arg(long, value_name = "NAME")]
     datacenter: Option<String>,
+
+    /// Accepted without effect: the leader carries out this command
+    #[arg(long = "stale", hide = true)]
+    _stale: bool,
 }
 
 impl ServerOptions {
@@ -112,8 +124,9 @@ impl ServerOptions {
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "HTTP API options")]
 pub(super) struct ReadOptions {
-    #[command(flatten)]
-    server: ServerOptions,
+    /// Datacenter whose servers are used [default: the agent's]
+    #[arg(long, value_name = "NAME")]
+    datacenter: Option<String>,
 
     /// Let any server answer, even without a leader; the answer may be old
     #[arg(long)]
@@ -123,9 +136,9 @@ pub(super) struct ReadOptions {
 impl ReadOptions {
     /// The options as parameters of a request.
     pub(super) fn params(&self) -> Vec<(&str, &str)> {
-        let mut params = self.server.params();
-        params.extend(self.stale.then_some(("stale", "")));
-        params
+        let datacenter = self.datacenter.as_deref().map(|name| ("dc", name));
+        let stale = self.stale.then_some(("stale", ""));
+        datacenter.into_iter().chain(stale).collect()
     }
 }
 
@@ -179,6 +192,13 @@ impl AgentOptions {
     }
 }
 
+fn only_default(name: &str) -> Result<String, &'static str> {
+    match name {
+        "" | "default" => Ok(name.to_owned()),
+        _ => Err("namespaces and partitions belong to Consul Enterprise; remove the flag"),
+    }
+}
+
 /// Never fails. clap requires this signature.
 #[expect(
     clippy::unnecessary_wraps,
@@ -222,7 +242,9 @@ fn switch(env: &Environment, name: &str, unset: bool) -> Result<bool, String> {
 fn refuse_unsupported(env: &Environment) -> Result<(), String> {
     for (name, why) in UNSUPPORTED {
         match named(env, name) {
-            Some((full, value)) if parse_switch(value) != Some(false) => {
+            Some((full, value))
+                if only_default(value).is_err() && parse_switch(value) != Some(false) =>
+            {
                 return Err(format!("{full} is set, but {why}; unset it"));
             }
             _ => {}

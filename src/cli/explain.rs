@@ -1,25 +1,27 @@
 //! `config explain`: every setting of an agent with its value, and the file, flag or default that
 //! set it.
 
-use clap::{ArgMatches, Command};
+use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
+use serde_json::json;
 
 use super::agent::{check_query, refusal};
+use super::format::{Format, print_json};
 use super::table::columns;
 use super::{Failure, World};
 use crate::config;
 
 /// The command, which accepts all flags of `agent`.
 pub(super) fn command() -> Command {
-    let explain = config::command()
+    let explain = Format::augment_args(config::command())
         .name("explain")
-        .about("Shows every setting with its value, and the file and line, flag or default that set it")
+        .about("Show every setting with its value, and the file and line, flag or default that set it")
         .long_about(
-            "Shows every setting with its value, and the file and line, flag or default that set it. \
+            "Show every setting with its value, and the file and line, flag or default that set it. \
              Takes the flags of `agent`, and starts nothing. Secrets are hidden.",
         )
         .after_help("Example:\n  quorate config explain -config-dir /etc/consul.d");
     Command::new("config")
-        .about("Explains the configuration of an agent")
+        .about("Explain the configuration of an agent")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(explain)
@@ -28,6 +30,10 @@ pub(super) fn command() -> Command {
 /// Prints the settings. `matches` are those of the subcommand.
 pub(super) fn run(matches: &ArgMatches, world: &mut World) -> Result<(), Failure> {
     let explained = config::explain(matches, check_query).map_err(|errors| refusal(&errors))?;
+    if Format::from_arg_matches(matches).is_ok_and(Format::is_json) {
+        let object = |one: &config::Explained| json!({"Key": one.key, "Value": one.value, "From": one.from, "Note": one.note});
+        return print_json(&explained.iter().map(object).collect::<Vec<_>>(), world);
+    }
     let row = |one: config::Explained| {
         let from = one.from.join(", ");
         let note = one

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 
 use super::connect::AgentOptions;
+use super::format::{Format, print_json};
 use super::live::{Look, watch};
 use super::screen::Part;
 use super::{Failure, World, why};
@@ -63,8 +64,11 @@ pub(super) struct Info {
     why: bool,
 
     /// Keep showing until interrupted; without a terminal, print one line per change
-    #[arg(long)]
+    #[arg(long, conflicts_with = "format")]
     watch: bool,
+
+    #[command(flatten)]
+    format: Format,
 
     #[command(flatten)]
     agent: AgentOptions,
@@ -82,9 +86,16 @@ impl Info {
         }
         let (lines, is_ready) = if self.why {
             let why = ask_why(&client).await?;
+            if self.format.is_json() {
+                return print_json(&why, world).map(|()| why.ready);
+            }
             (why::lines(&why), why.ready)
         } else {
-            (values(&ask_self(&client).await?.stats), true)
+            let stats = ask_self(&client).await?.stats;
+            if self.format.is_json() {
+                return print_json(&stats, world).map(|()| true);
+            }
+            (values(&stats), true)
         };
         for line in lines {
             world.out.line(line);

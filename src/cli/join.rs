@@ -18,6 +18,10 @@ pub(super) struct Join {
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
 
+    /// Refused by the agent: there is no WAN pool
+    #[arg(long, hide = true)]
+    wan: bool,
+
     #[command(flatten)]
     agent: AgentOptions,
 }
@@ -34,10 +38,12 @@ impl Join {
         // A list of all servers includes this one, and Consul counts it as a success. Alone, it is
         // an error here.
         let mut own = Vec::new();
+        let mut params = vec![("others", "")];
+        params.extend(self.wan.then_some(("wan", "1")));
         let count = self.addresses.len();
         for (place, address) in (1..).zip(&self.addresses) {
             let what = format!("Joining {address} ({place} of {count})");
-            let asking = client.put("/v1/agent/join/", address, &[("others", "")], Bytes::new());
+            let asking = client.put("/v1/agent/join/", address, &params, Bytes::new());
             let asked = wait_for(world, &what, asking).await;
             match asked {
                 Ok(_empty) => joined += 1,

@@ -103,6 +103,10 @@ pub(super) struct ForceLeave {
     #[arg(long)]
     prune: bool,
 
+    /// Refused by the agent: there is no WAN pool
+    #[arg(long, hide = true)]
+    wan: bool,
+
     #[command(flatten)]
     agent: AgentOptions,
 }
@@ -114,10 +118,11 @@ impl ForceLeave {
             let text = "A single node name must be specified to force leave.";
             return Err(Failure::misuse(text));
         };
-        let params: &[(&str, &str)] = if self.prune { &[("prune", "")] } else { &[] };
+        let mut params = Vec::from_iter(self.prune.then_some(("prune", "")));
+        params.extend(self.wan.then_some(("wan", "1")));
         let client = self.agent.client(&world.env)?;
         let asked = client
-            .put("/v1/agent/force-leave/", name, params, Bytes::new())
+            .put("/v1/agent/force-leave/", name, &params, Bytes::new())
             .await;
         asked.map_err(|error| Failure::new(format!("Error force leaving: {error}")))?;
         Ok(())

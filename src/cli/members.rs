@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use regex_lite::Regex;
 
 use super::connect::AgentOptions;
+use super::format::{Format, print_json};
 use super::live::{Look, watch};
 use super::screen::Part;
 use super::table::columns;
@@ -37,8 +38,19 @@ pub(super) struct Members {
     filter: Option<String>,
 
     /// Keep showing until interrupted; without a terminal, print one line per change
-    #[arg(long)]
+    #[arg(long, conflicts_with = "format")]
     watch: bool,
+
+    /// Refused by the agent: there is no WAN pool
+    #[arg(long, hide = true)]
+    wan: bool,
+
+    /// Belongs to Consul Enterprise: only `_all` is accepted
+    #[arg(long, hide = true, default_value = "_all")]
+    segment: String,
+
+    #[command(flatten)]
+    format: Format,
 
     #[command(flatten)]
     agent: AgentOptions,
@@ -55,6 +67,9 @@ impl Members {
             return watch(world, look).await.map(|()| true);
         }
         let members = self.ask(&client, &status).await?;
+        if self.format.is_json() {
+            return print_json(&members, world).map(|()| !members.is_empty());
+        }
         if members.is_empty() {
             return Ok(false);
         }
@@ -66,7 +81,8 @@ impl Members {
 
     /// The matching members in their order.
     async fn ask(&self, client: &Client, status: &Regex) -> Result<Vec<MemberJson>, Failure> {
-        let mut params = vec![("segment", "_all")];
+        let mut params = vec![("segment", self.segment.as_str())];
+        params.extend(self.wan.then_some(("wan", "1")));
         params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
         let asked = client.get("/v1/agent/members", "", &params).await;
         let members: Result<Vec<MemberJson>, _> = asked.and_then(|got| got.json());

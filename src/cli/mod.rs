@@ -4,13 +4,16 @@
 //! Commands, options, texts, columns and exit codes are Consul's, except for the name of the
 //! program. The environment is read only here.
 
+mod absent;
 mod agent;
 mod catalog;
+mod completion;
 mod connect;
 mod dashes;
 mod discover;
 mod event;
 mod explain;
+mod format;
 mod info;
 mod join;
 mod keygen;
@@ -19,12 +22,15 @@ mod leave;
 mod live;
 mod lock;
 mod maint;
+mod man;
 mod members;
 mod operator;
 mod out;
 mod parse;
+mod process;
 mod reload;
 mod screen;
+mod services;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -71,14 +77,18 @@ pub struct World {
     pub out: Out,
     /// Standard input.
     pub stdin: Box<dyn Read + Send>,
-    /// The variables with the prefixes `QUORATE_` and `CONSUL_`, by their full names.
+    /// The variables with the prefixes `QUORATE_` and `CONSUL_`, and those for shell completion.
     pub env: BTreeMap<String, String>,
 }
 
 impl World {
     /// The streams and the environment of the process. Variables that are not UTF-8 are left out.
     pub fn of_process() -> Self {
-        let is_ours = |name: &str| name.starts_with("QUORATE_") || name.starts_with("CONSUL_");
+        let is_ours = |name: &str| {
+            name.starts_with("QUORATE_")
+                || name.starts_with("CONSUL_")
+                || [completion::LINE, completion::POINT].contains(&name)
+        };
         let texts = std::env::vars_os().filter_map(|(name, value)| {
             let name = name.into_string().ok().filter(|name| is_ours(name))?;
             Some((name, value.into_string().ok()?))
@@ -152,6 +162,9 @@ enum Command {
     /// Show the catalogue of nodes and services
     #[command(subcommand, arg_required_else_help = true)]
     Catalog(catalog::Catalog),
+    /// Register and deregister services with the agent
+    #[command(subcommand, arg_required_else_help = true)]
+    Services(services::Services),
     Event(event::Event),
     Lock(lock::Lock),
     Maint(maint::Maint),
@@ -163,6 +176,8 @@ enum Command {
     Tls(tls::Tls),
     Validate(validate::Validate),
     Version(version::Version),
+    Completion(completion::Completion),
+    Man(man::Man),
 }
 
 /// Runs a command. The first argument is the name of the program.
@@ -177,6 +192,9 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     let program = words.first().map(Path::new).and_then(Path::file_name);
     let as_consul = program.is_some_and(|name| name == "consul");
     let mut command = command();
+    if completion::answer_shell(&command, world) {
+        return DONE;
+    }
     let names = parse::names(&command, &words);
     let matches = match parse::parse(&mut command, words) {
         Ok(matches) => matches,
@@ -204,6 +222,8 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
 fn command() -> clap::Command {
     let root = clap::Command::new("quorate")
         .after_help("`quorate COMMAND -h` explains a command. Options take one dash or two.")
+        // As in Go, the last value of a repeated flag counts.
+        .args_override_self(true)
         .subcommand_required(true)
         .arg_required_else_help(true)
         .disable_help_subcommand(true);
@@ -238,6 +258,7 @@ impl Command {
             Self::Discover(discover) => return discover.run(world).await,
             Self::Lock(lock) => return lock.run(world).await,
             Self::Catalog(catalog) => catalog.run(world).await,
+            Self::Services(services) => services.run(world).await,
             Self::Event(event) => event.run(world).await,
             Self::Maint(maint) => maint.run(world).await,
             Self::Watch(watch) => watch.run(world).await,
@@ -250,6 +271,11 @@ impl Command {
             Self::Keygen(keygen::Keygen {}) => keygen::run(world),
             Self::Tls(tls) => tls.run(world),
             Self::Validate(validate) => validate.run(world),
+            Self::Completion(completion) => {
+                completion.run(as_consul, world);
+                Ok(())
+            }
+            Self::Man(man) => man.run(command()),
             Self::Version(version) => version.run(as_consul, world),
         };
         done.map(|()| DONE)

@@ -5,18 +5,15 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command};
 
-use super::dashes::from_go_style;
-use super::{DONE, FAILED, NO_COMMAND, World};
+use super::dashes::{FlagError, from_go_style};
+use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
 
 /// Ways to ask for the version without a command.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
 
-/// Commands of Consul that do not exist here, and what to use instead.
-const ELSEWHERE: [(&str, &str); 1] = [(
-    "keyring",
-    "there is no keyring: set the gossip keys as `encrypt` and `encrypt_accept` in the configuration and \
-     run `quorate reload`; `quorate info` shows which are in force",
-)];
+/// Consul's flag that edits the start-up files of shells. Installation scripts call it, so it
+/// succeeds and shows how to set up completion.
+const AUTOCOMPLETE: [&str; 2] = ["-autocomplete-install", "--autocomplete-install"];
 
 /// What to print instead of running a command.
 #[derive(Debug)]
@@ -49,20 +46,46 @@ pub(super) fn parse(
     {
         *word = "version".into();
     }
-    let is_meant = |name: &&str| words.get(1).is_some_and(|word| word == name);
-    if let Some((_, text)) = ELSEWHERE.iter().find(|(name, _)| is_meant(name)) {
-        let (text, code) = ((*text).to_owned(), NO_COMMAND);
-        return Err(Instead { text, code });
+    if words
+        .get(1)
+        .is_some_and(|word| AUTOCOMPLETE.iter().any(|name| word == name))
+    {
+        let text = "No file was changed; `quorate completion -h` shows how to set up completion.";
+        return Err(Instead {
+            text: text.to_owned(),
+            code: DONE,
+        });
+    }
+    if let Some(text) = absent::explain(&words) {
+        return Err(Instead {
+            text,
+            code: NO_COMMAND,
+        });
     }
     let names = names(command, &words);
     let wrong = if names.is_empty() { NO_COMMAND } else { FAILED };
-    let words = from_go_style(command, words).map_err(|error| {
-        let mut below = named(command, &names);
-        let usage = below.render_usage();
-        let name = below.get_bin_name().unwrap_or_default();
-        let text = format!("{error}\n\n{usage}\n\n`{name} -h` tells more.");
-        Instead { text, code: wrong }
-    })?;
+    let (words, mistakes) = from_go_style(command, words);
+    if !mistakes.is_empty() {
+        let below = named(command, &names);
+        let name = below.get_bin_name().unwrap_or_else(|| below.get_name());
+        let line = |mistake: &FlagError| match mistake {
+            FlagError::Unknown { nearest: None, .. } => {
+                format!("{mistake}; `{name} -h` lists the flags")
+            }
+            _ => mistake.to_string(),
+        };
+        let mut lines: Vec<String> = mistakes.iter().map(line).collect();
+        // The values of the agent's flags are checked with the configuration, not by clap.
+        if let Ok(matches) = command.try_get_matches_from_mut(words)
+            && let Some(matches) = matches.subcommand_matches(AGENT)
+        {
+            lines.extend(agent::invalid_values(matches));
+        }
+        return Err(Instead {
+            text: lines.join("\n"),
+            code: wrong,
+        });
+    }
     command
         .try_get_matches_from_mut(words)
         .map_err(|error| Instead {

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::format::{Format, print_json};
 use super::{Failure, World};
 use crate::types::CONSUL_VERSION;
 
@@ -11,9 +12,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Show the version of the program
 #[derive(Debug, clap::Args)]
 pub(super) struct Version {
-    /// Format of the output
-    #[arg(long, value_name = "FORM", value_parser = ["pretty", "json"], default_value = "pretty")]
-    format: String,
+    #[command(flatten)]
+    format: Format,
 }
 
 impl Version {
@@ -22,7 +22,7 @@ impl Version {
     ///
     /// If the program was called as `consul`, it prints Consul's line first, for the same reason.
     pub(super) fn run(&self, as_consul: bool, world: &mut World) -> Result<(), Failure> {
-        if self.format == "json" {
+        if self.format.is_json() {
             let version = json!({
                 "Version": CONSUL_VERSION,
                 "QuorateVersion": VERSION,
@@ -32,9 +32,7 @@ impl Version {
                 "BuildDate": "1970-01-01T00:00:01Z",
                 "RPC": {"Default": 2, "Min": 2, "Max": 3},
             });
-            let text = serde_json::to_string_pretty(&version)
-                .map_err(|error| Failure::new(format!("Error printing the version: {error}")))?;
-            world.out.line(text);
+            print_json(&version, world)?;
         } else {
             if as_consul {
                 world.out.line(format!("Consul v{CONSUL_VERSION}"));

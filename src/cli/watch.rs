@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
-use tokio::process::Command;
 
 use super::connect::{AgentOptions, ReadOptions};
+use super::process::program_command;
 use super::{Failure, World};
 use crate::definition::{Question, Seen, Watched};
 use crate::http::Client;
 
 /// Pause after a failed request.
 const REST: Duration = Duration::from_secs(5);
+/// How long one blocking read waits: less than the time limit of the client.
+const WAIT: &str = "60s";
 
 /// Wait for changes and run a program at each
 ///
@@ -177,7 +179,9 @@ impl Watch {
     ) -> Result<(u64, Value), crate::http::ClientError> {
         let known = index.to_string();
         let mut params = self.read.params();
-        params.extend((index > 0).then_some(("index", known.as_str())));
+        if index > 0 {
+            params.extend([("index", known.as_str()), ("wait", WAIT)]);
+        }
         let own = question.params.iter();
         params.extend(own.map(|(name, value)| (*name, value.as_str())));
         let got = client.wait(question.path, &question.rest, &params).await?;
@@ -186,23 +190,14 @@ impl Watch {
 
     /// Runs the program and waits for its end. Prints an error if it fails.
     async fn handle(&self, index: u64, answer: &Value, world: &mut World) {
-        let mut command = if self.shell {
-            let mut shell = Command::new("/bin/sh");
-            shell.arg("-c").arg(self.program.join(" "));
-            shell
-        } else {
-            let mut words = self.program.iter();
-            let mut command = Command::new(words.next().map_or("", String::as_str));
-            command.args(words);
-            command
-        };
+        let mut command = program_command(&self.program, self.shell);
         command.env("CONSUL_INDEX", index.to_string());
         command.stdin(Stdio::piped());
         let ended = async {
             let mut child = command.spawn()?;
             if let Some(mut stdin) = child.stdin.take() {
                 // The program need not read its input.
-                drop(stdin.write_all(answer.to_string().as_bytes()).await);
+                drop(stdin.write_all(format!("{answer}\n").as_bytes()).await);
             }
             child.wait().await
         };

@@ -27,9 +27,9 @@ const SOURCES_HEADING: &str = "Where settings come from";
 /// checks it, so that all mistakes are reported together.
 pub fn command() -> Command {
     Command::new("agent")
-        .about("Runs an agent")
+        .about("Run an agent")
         .long_about(
-            "Runs an agent until it is told to stop.\n\nSettings come from the defaults, then \
+            "Run an agent until it is told to stop.\n\nSettings come from the defaults, then \
              files and directories in the order given, then flags, then -hcl; the last one wins. \
              Lists append, those of flags first. Flags take one dash or two.",
         )
@@ -103,6 +103,7 @@ fn setting_arg(setting: &Setting) -> Option<Arg> {
 }
 
 /// The given command line.
+#[derive(Default)]
 pub(super) struct CommandLine {
     /// The value of `-dev`.
     pub(super) dev: Option<String>,

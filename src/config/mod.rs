@@ -102,14 +102,26 @@ pub fn load_files(
         return Err(ConfigErrors::one(ConfigError::NoFiles));
     }
     let given = CommandLine {
-        dev: None,
         paths: paths.to_vec(),
         format: format.map(ToOwned::to_owned),
-        fragments: Vec::new(),
-        flags: Vec::new(),
-        extra: Vec::new(),
+        ..CommandLine::default()
     };
     load_given(given, check_query, &Machine::any()).map(|(loaded, _merged)| loaded.warnings)
+}
+
+/// Reads the services that files and directories define. The files need no other settings.
+///
+/// # Errors
+/// Every mistake in the files.
+pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, ConfigErrors> {
+    let given = CommandLine {
+        paths: paths.to_vec(),
+        // The only required setting. Nothing is stored there.
+        fragments: vec!["data_dir = \"/\"".to_owned()],
+        ..CommandLine::default()
+    };
+    let (loaded, _merged) = load_given(given, |_| Ok(()), &Machine::any())?;
+    Ok(loaded.config.definitions.services)
 }
 
 fn load_given(

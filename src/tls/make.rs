@@ -13,7 +13,8 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
 };
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{PrivateSec1KeyDer, UnixTime};
 use rustls::server::ParsedCertificate;
 
 use super::{TlsError, files};
@@ -100,13 +101,10 @@ impl Wish {
     pub fn make(&self, ca_file: &Path, ca_key_file: &Path) -> Result<Made, TlsError> {
         let (ca, ca_key) = (text("CA file", ca_file)?, text("CA key", ca_key_file)?);
         let roots = files::roots(ca_file)?;
-        let ca_key = KeyPair::from_pem(&ca_key).map_err(|_shows_the_key| {
-            files::content(
-                "CA key",
-                ca_key_file,
-                "has no key in PKCS 8 form (-----BEGIN PRIVATE KEY-----); convert a key made by \
-                 Consul with `openssl pkcs8 -topk8 -nocrypt`",
-            )
+        let ca_key = signing_key(&ca_key).ok_or_else(|| {
+            let why = "has no key in PKCS 8 form (-----BEGIN PRIVATE KEY-----); convert it with \
+                       `openssl pkcs8 -topk8 -nocrypt`";
+            files::content("CA key", ca_key_file, why)
         })?;
         let issuer = Issuer::from_ca_cert_pem(&ca, ca_key)
             .map_err(|error| files::content("CA file", ca_file, error.to_string()))?;
@@ -182,6 +180,17 @@ fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
     params.not_before = (now - BACKDATED).into();
     params.not_after = (now + Duration::from_hours(24) * days).into();
     Ok(params)
+}
+
+/// Reads a key in PKCS 8, or a P-256 key in SEC 1, which is what Consul's `tls ca create` writes.
+fn signing_key(pem: &str) -> Option<KeyPair> {
+    /// What PKCS 8 puts before the 121 bytes of such a key: version, algorithm and curve.
+    const P256: &[u8] = b"\x30\x81\x93\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
+                          \x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x04\x79";
+    match PrivateSec1KeyDer::from_pem_slice(pem.as_bytes()) {
+        Ok(key) => KeyPair::try_from([P256, key.secret_sec1_der()].concat()).ok(),
+        Err(_another_form) => KeyPair::from_pem(pem).ok(),
+    }
 }
 
 fn text(what: files::What, path: &Path) -> Result<String, TlsError> {

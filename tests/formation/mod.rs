@@ -5,6 +5,7 @@ mod autopilot;
 mod chaos;
 mod clients;
 mod clusters;
+mod commands;
 mod config_files;
 mod consul_failures;
 mod damaged_snapshots;

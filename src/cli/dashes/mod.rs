@@ -4,8 +4,12 @@
 //! and `-name=value` are allowed, but for a switch only `-name` and `-name=false`. The first word
 //! that is not a flag, or `--`, ends the flags. Pure: depends only on the command and the words.
 
+use std::any::TypeId;
+use std::error::Error as _;
 use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
 
+use clap::builder::PossibleValue;
 use clap::{Arg, ArgAction, Command};
 
 use crate::config::{nearest, parse_switch};
@@ -41,20 +45,22 @@ pub(super) enum FlagError {
         /// The word.
         word: String,
     },
-    /// Several of the errors above.
-    #[error("{}", lines(.0))]
-    Several(Vec<FlagError>),
+    /// A value that the flag does not accept.
+    #[error("invalid value {value:?} for flag -{name}: {why}")]
+    Value {
+        /// The flag.
+        name: String,
+        /// The value.
+        value: String,
+        /// What is wrong, or what to write.
+        why: String,
+    },
     /// A flag that is not UTF-8.
     #[error("flag is not UTF-8: {word}")]
     Encoding {
         /// The word, with invalid bytes replaced.
         word: String,
     },
-}
-
-fn lines(errors: &[FlagError]) -> String {
-    let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    lines.join("\n")
 }
 
 fn did_you_mean(nearest: Option<&str>) -> String {
@@ -67,13 +73,12 @@ fn did_you_mean(nearest: Option<&str>) -> String {
 /// `require_equals`. `-h`, `-help`, `-v` and `-version` become clap's own flags, unless the command
 /// has flags with these names.
 ///
-/// # Errors
-/// Every word that Go would refuse. A word without a dash after an unknown flag counts as that
-/// flag's value.
+/// Words that Go would refuse are left out and returned as errors. A word without a dash after an
+/// unknown flag counts as that flag's value.
 pub(super) fn from_go_style(
     command: &Command,
     words: impl IntoIterator<Item = OsString>,
-) -> Result<Vec<OsString>, FlagError> {
+) -> (Vec<OsString>, Vec<FlagError>) {
     let mut words = words.into_iter();
     let mut scope = Scope {
         command,
@@ -102,7 +107,7 @@ pub(super) fn from_go_style(
             match scope.take_flag(name, value, &mut words) {
                 Ok(word) => taken.extend(word),
                 Err(error) => {
-                    follows_unknown = value.is_none();
+                    follows_unknown = value.is_none() && matches!(error, FlagError::Unknown { .. });
                     wrong.push(error);
                 }
             }
@@ -124,14 +129,7 @@ pub(super) fn from_go_style(
         break;
     }
     taken.extend(words);
-    match wrong.pop() {
-        None => Ok(taken),
-        Some(only) if wrong.is_empty() => Err(only),
-        Some(last) => {
-            wrong.push(last);
-            Err(FlagError::Several(wrong))
-        }
-    }
+    (taken, wrong)
 }
 
 /// A flag: its name, and its value if one follows after `=`.
@@ -207,18 +205,25 @@ impl<'c> Scope<'c> {
             return Ok(is_on.then(|| OsString::from(dashed)));
         }
         let mut taken = OsString::from(dashed);
-        match value {
-            Some(value) => {
-                taken.push("=");
-                taken.push(value);
-            }
-            None if takes_none(arg) => {}
-            None => {
-                let value = words.next().ok_or(FlagError::NoValue { name })?;
-                taken.push("=");
-                taken.push(value);
-            }
+        let value = match value {
+            Some(value) => OsString::from(value),
+            None if takes_none(arg) => return Ok(Some(taken)),
+            None => words
+                .next()
+                .ok_or_else(|| FlagError::NoValue { name: name.clone() })?,
+        };
+        // Scripts write `-ca-file="$CA"` also if they have no such file.
+        let is_one_path = arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+            && matches!(arg.get_action(), ArgAction::Set);
+        if is_one_path && value.is_empty() {
+            return Ok(None);
         }
+        if let Some(why) = why_invalid(arg, &value) {
+            let value = value.to_string_lossy().into_owned();
+            return Err(FlagError::Value { name, value, why });
+        }
+        taken.push("=");
+        taken.push(value);
         Ok(Some(taken))
     }
 
@@ -234,6 +239,26 @@ impl<'c> Scope<'c> {
             }),
         }
     }
+}
+
+/// Checks one value on its own, because clap stops at the first invalid value of a command line.
+fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
+    let alone = Arg::new("value")
+        .value_parser(arg.get_value_parser().clone())
+        .ignore_case(arg.is_ignore_case_set());
+    let command = Command::new("").no_binary_name(true).arg(alone);
+    let error = command
+        .try_get_matches_from([OsStr::new("--"), value])
+        .err()?;
+    let possible = arg.get_possible_values();
+    let possible: Vec<&str> = possible.iter().map(PossibleValue::get_name).collect();
+    Some(match error.source() {
+        Some(why) if why.is::<std::num::ParseIntError>() => format!("{why}; write a whole number"),
+        Some(why) => why.to_string(),
+        // An empty path, or a text that is not UTF-8: clap has the message.
+        None if possible.is_empty() => return None,
+        None => format!("write one of {}", possible.join(", ")),
+    })
 }
 
 fn is_named(arg: &Arg, name: &str) -> bool {

@@ -26,10 +26,14 @@ fn program() -> Command {
         .subcommand(Command::new("bare").arg(Arg::new("k").short('k')))
 }
 
-fn turned(line: &str) -> Result<String, FlagError> {
+fn turned(line: &str) -> Result<String, String> {
     let words = format!("quorate {line}");
     let words = words.split_whitespace().map(OsString::from);
-    let taken = from_go_style(&program(), words)?;
+    let (taken, mistakes) = from_go_style(&program(), words);
+    if !mistakes.is_empty() {
+        let lines: Vec<String> = mistakes.iter().map(ToString::to_string).collect();
+        return Err(lines.join("\n"));
+    }
     let taken: Vec<_> = taken.iter().skip(1).map(|w| w.to_string_lossy()).collect();
     Ok(taken.join(" "))
 }
@@ -100,7 +104,7 @@ fn clap_takes_what_was_turned() {
         "-x",
         "-join=a",
     ];
-    let taken = from_go_style(&program(), words.map(OsString::from)).unwrap();
+    let taken = from_go_style(&program(), words.map(OsString::from)).0;
     let matches = program().try_get_matches_from(taken).unwrap();
     let (_, agent) = matches.subcommand().unwrap();
     let text = |id| agent.get_one::<String>(id).map(String::as_str);
@@ -121,24 +125,24 @@ fn a_flag_that_is_not_utf_8_is_refused_and_a_value_is_kept() {
             .into_iter()
             .chain([last])
     };
-    let taken = from_go_style(&program(), words(odd())).unwrap();
+    let taken = from_go_style(&program(), words(odd())).0;
     let mut wanted = OsString::from("--node=");
     wanted.push(odd());
     assert_eq!(taken.last(), Some(&wanted));
     let flag = OsString::from_vec(vec![b'-', 0xff]);
     let words = ["quorate", "agent"].map(OsString::from).into_iter();
     let refused = from_go_style(&program(), words.chain([flag]));
-    assert!(matches!(refused, Err(FlagError::Encoding { .. })));
+    assert!(matches!(refused.1[..], [FlagError::Encoding { .. }]));
 }
 
 #[test]
 fn every_wrong_flag_is_told_and_no_value_is_taken_for_one() {
     let line = "kv put -flagz 3 -base64=maybe -baze64 -1 -flags 2 -what=2";
-    let told = turned(line).unwrap_err().to_string();
+    let told = turned(line).unwrap_err();
     let lines: Vec<&str> = told.lines().collect();
     assert_eq!(lines.len(), 4, "{told}");
     assert!(lines[0].ends_with("-flagz; did you mean -flags?"), "{told}");
     assert!(lines[1].starts_with("invalid boolean value"), "{told}");
     let told = turned("-nonsense agent -node a").unwrap_err();
-    assert!(matches!(told, FlagError::Unknown { .. }), "{told}");
+    assert_eq!(told, "flag provided but not defined: -nonsense");
 }

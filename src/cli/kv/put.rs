@@ -20,6 +20,7 @@ use crate::config::WRITE_BYTES_MAX;
 #[command(after_help = "Examples:\n  quorate kv put app/mode blue\n  \
                         quorate kv put app/license @license.txt\n  \
                         quorate kv put -cas -modify-index=171 app/mode green")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(in crate::cli) struct Put {
     /// The key, then its value
     #[arg(value_name = "KEY [DATA]")]
@@ -42,6 +43,18 @@ pub(in crate::cli) struct Put {
     #[arg(long, value_name = "INDEX", default_value_t = 0)]
     modify_index: u64,
 
+    /// Write only if the session of -session can lock the key
+    #[arg(long, conflicts_with_all = ["release", "cas"])]
+    acquire: bool,
+
+    /// Unlock the key, if the session of -session holds it
+    #[arg(long, conflicts_with = "cas")]
+    release: bool,
+
+    /// Id of a session, for -acquire and -release
+    #[arg(long, value_name = "ID")]
+    session: Option<String>,
+
     #[command(flatten)]
     server: ServerOptions,
 
@@ -59,6 +72,15 @@ impl Put {
             more => return Err(too_many("1 or 2", more.len())),
         };
         let key = without_slash(key);
+        let session = self.session.as_deref().unwrap_or_default();
+        let locking = self
+            .acquire
+            .then_some("acquire")
+            .or_else(|| self.release.then_some("release"));
+        if locking.is_some() && session.is_empty() {
+            let text = "Error! Missing -session (required with -acquire and -release)";
+            return Err(Failure::new(text));
+        }
         let mut value = read_data(data, &mut *world.stdin)
             .map_err(|why| Failure::new(format!("Error! {why}")))?;
         if self.base64 {
@@ -71,6 +93,7 @@ impl Put {
         let mut params = self.server.params();
         params.extend(self.cas.then_some(("cas", index.as_str())));
         params.extend((self.flags != 0).then_some(("flags", flags.as_str())));
+        params.extend(locking.map(|verb| (verb, session)));
         let answer = client.put(PATH, key, &params, value.into()).await;
         let is_written = is_done(answer).map_err(|error| {
             Failure::new(if self.cas {
@@ -79,13 +102,14 @@ impl Put {
                 format!("Error! Failed writing data: {error}")
             })
         })?;
-        if !is_written {
-            let why = self.why_not();
-            return Err(Failure::new(format!(
-                "Error! Did not write to {key}: {why}"
-            )));
-        }
-        world.out.line(format!("Success! Data written to: {key}"));
+        let outcome = match (locking, is_written) {
+            (None, true) => Ok(format!("Data written to: {key}")),
+            (None, false) => Err(format!("Did not write to {key}: {}", self.why_not())),
+            (Some(verb), true) => Ok(format!("Lock {verb}d on: {key}")),
+            (Some(verb), false) => Err(format!("Did not {verb} lock")),
+        };
+        let done = outcome.map_err(|why| Failure::new(format!("Error! {why}")))?;
+        world.out.line(format!("Success! {done}"));
         Ok(())
     }
 

@@ -50,7 +50,7 @@ pub(in crate::cli) struct Import {
     #[arg(value_name = "DATA")]
     args: Vec<String>,
 
-    /// Prefix to add to each key
+    /// Folder to put the keys into
     #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
 
@@ -109,7 +109,10 @@ impl Import {
                     entry.key
                 ))
             })?;
-            let key = format!("{}{}", self.prefix, entry.key);
+            let key = match self.prefix.trim_end_matches('/') {
+                "" => entry.key,
+                folder => format!("{folder}/{}", without_slash(&entry.key)),
+            };
             let flags = entry.flags.to_string();
             let mut params = self.server.params();
             params.push(("flags", &flags));
@@ -126,8 +129,8 @@ impl Import {
 }
 
 fn text_of(data: &str, stdin: &mut dyn Read) -> Result<String, String> {
-    let mut text = String::new();
-    let mut read = |from: &mut dyn Read| from.take(IMPORT_BYTES_MAX).read_to_string(&mut text);
+    let mut bytes = Vec::new();
+    let mut read = |from: &mut dyn Read| from.take(IMPORT_BYTES_MAX).read_to_end(&mut bytes);
     if let Some(path) = data.strip_prefix('@') {
         File::open(path)
             .and_then(|mut file| read(&mut file))
@@ -135,7 +138,10 @@ fn text_of(data: &str, stdin: &mut dyn Read) -> Result<String, String> {
     } else if data == "-" {
         read(stdin).map_err(|error| format!("Failed to read stdin: {error}"))?;
     } else {
-        text.push_str(data);
+        return Ok(data.to_owned());
     }
-    Ok(text)
+    if u64::try_from(bytes.len()) == Ok(IMPORT_BYTES_MAX) {
+        return Err("The data has 1 GiB or more; import it in parts".to_owned());
+    }
+    quorate_providers::decode_text(&bytes).map_err(|error| format!("The data {error}"))
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
+use crate::cli::format::{Format, print_json};
 use crate::cli::out::in_line;
 use crate::cli::{Failure, World};
 use crate::http::{
@@ -14,6 +15,9 @@ const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 /// Show the settings of autopilot
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct GetConfig {
+    #[command(flatten)]
+    format: Format,
+
     #[command(flatten)]
     read: ReadOptions,
 
@@ -29,6 +33,9 @@ impl GetConfig {
         let config: AutopilotConfigJson = asked
             .and_then(|got| got.json())
             .map_err(|error| unreadable(&error))?;
+        if self.format.is_json() {
+            return print_json(&config, world);
+        }
         world.out.line(shown(&config));
         Ok(())
     }
@@ -60,6 +67,18 @@ pub(in crate::cli) struct SetConfig {
     /// How long a new server has to be healthy before it becomes a voter
     #[arg(long, value_name = "DURATION")]
     server_stabilization_time: Option<GoDuration>,
+
+    /// Belongs to Consul Enterprise: stored without effect
+    #[arg(long, hide = true)]
+    redundancy_zone_tag: Option<String>,
+
+    /// Belongs to Consul Enterprise: stored without effect
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    disable_upgrade_migration: Option<bool>,
+
+    /// Belongs to Consul Enterprise: stored without effect
+    #[arg(long, hide = true)]
+    upgrade_version_tag: Option<String>,
 
     #[command(flatten)]
     server: ServerOptions,
@@ -98,7 +117,7 @@ impl SetConfig {
     }
 
     fn change(&self, config: &mut AutopilotConfigJson) {
-        fn set<T: Copy>(into: &mut T, value: Option<T>) {
+        fn set<T>(into: &mut T, value: Option<T>) {
             if let Some(value) = value {
                 *into = value;
             }
@@ -110,6 +129,18 @@ impl SetConfig {
         );
         set(&mut config.max_trailing_logs, self.max_trailing_logs);
         set(&mut config.min_quorum, self.min_quorum);
+        set(
+            &mut config.redundancy_zone_tag,
+            self.redundancy_zone_tag.clone(),
+        );
+        set(
+            &mut config.disable_upgrade_migration,
+            self.disable_upgrade_migration,
+        );
+        set(
+            &mut config.upgrade_version_tag,
+            self.upgrade_version_tag.clone(),
+        );
         let stabilization = self.server_stabilization_time;
         set(&mut config.server_stabilization_time, stabilization);
     }
@@ -118,9 +149,8 @@ impl SetConfig {
 /// Show the health of the servers
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct State {
-    /// `pretty` for people, or `json`
-    #[arg(long, value_name = "FORMAT", default_value = "pretty", value_parser = ["pretty", "json"])]
-    format: String,
+    #[command(flatten)]
+    format: Format,
 
     #[command(flatten)]
     server: ServerOptions,
@@ -139,12 +169,10 @@ impl State {
         let state: AutopilotStateJson = asked
             .and_then(|got| got.json())
             .map_err(|error| fail(error.to_string()))?;
-        let text = if self.format == "json" {
-            serde_json::to_string_pretty(&state).map_err(|error| fail(error.to_string()))?
-        } else {
-            pretty(&state)
-        };
-        world.out.line(text);
+        if self.format.is_json() {
+            return print_json(&state, world);
+        }
+        world.out.line(pretty(&state));
         Ok(())
     }
 }

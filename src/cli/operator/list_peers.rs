@@ -1,6 +1,7 @@
 //! `operator raft list-peers`: lists the raft configuration.
 
 use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
 use crate::http::{RaftConfigurationJson, RaftServerJson};
@@ -8,6 +9,9 @@ use crate::http::{RaftConfigurationJson, RaftServerJson};
 /// List the servers of the raft configuration
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ListPeers {
+    #[command(flatten)]
+    format: Format,
+
     #[command(flatten)]
     read: ReadOptions,
 
@@ -26,6 +30,9 @@ impl ListPeers {
                 let why = format!("Failed to retrieve raft configuration: {error}");
                 Failure::new(format!("Error getting peers: {why}"))
             })?;
+        if self.format.is_json() {
+            return print_json(&configuration, world);
+        }
         for line in columns(&rows(&configuration.servers)) {
             world.out.line(line);
         }

@@ -5,6 +5,7 @@ mod autopilot;
 mod list_peers;
 mod peers;
 mod recover;
+mod usage;
 
 use super::{Failure, World};
 
@@ -20,6 +21,15 @@ pub(super) enum Operator {
     /// End a bootstrap that cannot finish
     #[command(subcommand, arg_required_else_help = true)]
     Bootstrap(Bootstrap),
+    /// Count what the catalogue contains
+    #[command(subcommand, arg_required_else_help = true)]
+    Usage(Usage),
+}
+
+/// Count what the catalogue contains
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Usage {
+    Instances(usage::Instances),
 }
 
 /// Show and change the raft configuration
@@ -56,6 +66,7 @@ impl Operator {
             Self::Autopilot(Autopilot::GetConfig(get)) => get.run(world).await,
             Self::Autopilot(Autopilot::SetConfig(set)) => set.run(world).await,
             Self::Autopilot(Autopilot::State(state)) => state.run(world).await,
+            Self::Usage(Usage::Instances(instances)) => instances.run(world).await,
             Self::Bootstrap(Bootstrap::Abandon(abandon)) => abandon.run(world).await,
         }
     }

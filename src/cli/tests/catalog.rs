@@ -40,7 +40,7 @@ async fn keys_that_are_exported_can_be_imported_below_another_prefix() {
     let exported = run(&served, &["kv", "export", "app/"]).await.stdout;
     let wanted = "[\n\t{\n\t\t\"key\": \"app/mode\",\n\t\t\"flags\": 7,\n\t\t\"value\": \"Ymx1ZQ==\"\n\t}\n]\n";
     assert_eq!(exported, wanted);
-    let imported = run(&served, &["kv", "import", "-prefix=copy/", &exported]).await;
+    let imported = run(&served, &["kv", "import", "-prefix=copy", &exported]).await;
     assert_eq!(imported, done("Imported: copy/app/mode\n"));
     assert_eq!(
         run(&served, &["kv", "get", "copy/app/mode"]).await,

@@ -3,9 +3,11 @@
 mod autopilot;
 mod catalog;
 mod discover;
+mod flags;
 mod keys;
 mod membership;
 mod operator;
+mod shells;
 mod silent;
 mod usage;
 mod why;

@@ -33,23 +33,29 @@ async fn help_is_no_mistake_and_an_unknown_command_is() {
         (&[], 127, false, "force-leave"),
         (&["jion"], 127, false, "'jion'"),
         (
-            &["keyring", "-list"],
+            &["exec", "uptime"],
             127,
             false,
-            "there is no keyring: set the gossip keys as `encrypt`",
+            "no command `exec`: without ACLs",
         ),
+        (
+            &["config", "write", "a.hcl"],
+            127,
+            false,
+            "`config write`: config entries",
+        ),
+        (&["-autocomplete-install"], 0, true, "quorate completion"),
         (
             &["-nonsense"],
             127,
             false,
-            "flag provided but not defined: -nonsense\n\nUsage: quorate ",
+            "flag provided but not defined: -nonsense; `quorate -h` lists the flags\n",
         ),
         (
             &["kv", "get", "-recurs", "a"],
             1,
             false,
-            "flag provided but not defined: -recurs; did you mean -recurse?\n\n\
-             Usage: quorate kv get [OPTIONS] [KEY_OR_PREFIX]...\n\n`quorate kv get -h` tells more.",
+            "flag provided but not defined: -recurs; did you mean -recurse?\n",
         ),
         (
             &["members", "-status"],
@@ -57,9 +63,9 @@ async fn help_is_no_mistake_and_an_unknown_command_is() {
             false,
             "flag needs an argument: -status",
         ),
-        (&["kv"], 1, false, "Deletes a key"),
+        (&["kv"], 1, false, "Delete a key"),
         (&["kv", "git"], 1, false, "'git'"),
-        (&["kv", "put", "-flags=x", "k"], 1, false, "--flags"),
+        (&["kv", "put", "-flags=x", "k"], 1, false, "for flag -flags"),
     ] {
         let ran = run_alone(args).await;
         assert_eq!(ran.code, code, "{args:?}");

@@ -20,6 +20,10 @@ pub(in crate::cli) struct Create {
     #[arg(long = "common-name", value_name = "NAME")]
     common_name: Option<String>,
 
+    /// Accepted without effect: it names the trust domain of a service mesh
+    #[arg(long = "cluster-id", hide = true)]
+    _cluster_id: Option<String>,
+
     /// Allow it to sign only for names in the domain and for localhost
     #[arg(long = "name-constraint")]
     name_constraint: bool,

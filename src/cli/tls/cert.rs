@@ -24,6 +24,10 @@ pub(in crate::cli) struct Create {
     #[arg(long)]
     client: bool,
 
+    /// For commands and other clients of the API
+    #[arg(long)]
+    cli: bool,
+
     /// Certificate of the CA
     #[arg(long, value_name = "FILE", default_value = "#DOMAIN#-agent-ca.pem")]
     ca: String,
@@ -59,10 +63,15 @@ pub(in crate::cli) struct Create {
 
 impl Create {
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
-        let role = match (self.server, self.client) {
-            (true, false) => "server",
-            (false, true) => "client",
-            _ => return Err(Failure::misuse("Please provide either -server or -client")),
+        let role = match (self.server, self.client, self.cli) {
+            (true, false, false) => "server",
+            (false, true, false) => "client",
+            (false, false, true) => "cli",
+            _ => {
+                return Err(Failure::misuse(
+                    "Please provide either -server, -client, or -cli",
+                ));
+            }
         };
         check_word("domain", &self.domain)?;
         check_word("dc", &self.datacenter)?;
@@ -83,7 +92,7 @@ impl Create {
         let (ca, ca_key) = (file(&self.ca), file(&self.key));
         if self.server {
             world.out.problem(
-                "==> WARNING: who has the key of a server's certificate can become a server and read \
+                "==> WARNING: anyone with the key of a server can become a server and read \
                  and change all state; give it to that server alone",
             );
         }

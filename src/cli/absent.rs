@@ -1,0 +1,57 @@
+//! Commands of Consul that do not exist here, with the reason and what to do instead.
+
+use std::ffi::OsString;
+
+/// Commands, with spaces before subcommands, and why they are absent.
+pub(super) const ABSENT: &[(&[&str], &str)] = &[
+    (
+        &["exec"],
+        "without ACLs, every client of the API could run programs on all nodes; use ssh, or send \
+         `event -name=NAME` to a watch of type event that runs a fixed program",
+    ),
+    (
+        &["acl", "login", "logout"],
+        "there are no ACLs yet; restrict the API with client_addr, tls.https.verify_incoming or \
+         http_config.allow_write_http_from",
+    ),
+    (
+        &["connect", "intention", "troubleshoot", "resource"],
+        "there is no service mesh; services find each other by DNS or /v1/health/service",
+    ),
+    (
+        &[
+            "config read",
+            "config write",
+            "config list",
+            "config delete",
+        ],
+        "config entries belong to the service mesh, and there is none; `config explain` shows the \
+         settings of an agent",
+    ),
+    (
+        &["peering", "services export", "services exported-services"],
+        "there is no cluster peering; ask the other cluster's DNS or API directly",
+    ),
+    (
+        &[
+            "license",
+            "namespace",
+            "partition",
+            "operator area",
+            "snapshot agent",
+        ],
+        "it belongs to Consul Enterprise",
+    ),
+];
+
+/// The message for a command line that names an absent command. The first word is the program.
+pub(super) fn explain(words: &[OsString]) -> Option<String> {
+    let is_meant = |name: &&&str| {
+        let mut parts = (1..).zip(name.split(' '));
+        parts.all(|(at, part): (usize, _)| words.get(at).is_some_and(|word| word == part))
+    };
+    ABSENT.iter().find_map(|(names, why)| {
+        let name = names.iter().find(is_meant)?;
+        Some(format!("Quorate has no command `{name}`: {why}"))
+    })
+}

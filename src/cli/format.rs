@@ -1,0 +1,33 @@
+//! `-format`: prints a result for people, or as JSON for programs.
+
+use serde::Serialize;
+
+use super::{Failure, World};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Style {
+    Pretty,
+    Json,
+}
+
+// Not a doc comment: clap would show it as the description of commands.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(super) struct Format {
+    /// Format of the output
+    #[arg(long, value_name = "FORMAT", default_value = "pretty")]
+    format: Style,
+}
+
+impl Format {
+    pub(super) fn is_json(self) -> bool {
+        self.format == Style::Json
+    }
+}
+
+/// Prints a value as indented JSON. Texts are not changed; JSON escapes control characters.
+pub(super) fn print_json(value: &impl Serialize, world: &mut World) -> Result<(), Failure> {
+    let text = serde_json::to_string_pretty(value)
+        .map_err(|error| Failure::new(format!("Error printing JSON: {error}")))?;
+    world.out.raw_line(text);
+    Ok(())
+}

@@ -1,0 +1,81 @@
+//! The program that runs under a lock. It is stopped together with the processes that it started.
+
+use std::io::{self, IsTerminal as _};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
+use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{sleep, timeout};
+
+/// How long the program may take to end after SIGTERM. As in Consul.
+const GRACE: Duration = Duration::from_secs(5);
+/// How often a stopping process group is checked; only direct children can be waited for.
+const CHECK_EVERY: Duration = Duration::from_millis(20);
+
+/// A running program.
+pub(super) struct Child {
+    process: tokio::process::Child,
+    pid: Pid,
+    has_own_group: bool,
+}
+
+impl Child {
+    pub(super) fn start(mut command: Command, passes_stdin: bool) -> io::Result<Self> {
+        if !passes_stdin {
+            command.stdin(Stdio::null());
+        }
+        // Only the foreground process group may read from a terminal.
+        let has_own_group = !(passes_stdin && io::stdin().is_terminal());
+        if has_own_group {
+            command.process_group(0);
+        }
+        let process = command
+            .env("CONSUL_LOCK_HELD", "true")
+            .kill_on_drop(true)
+            .spawn()?;
+        let pid = process.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        let pid = pid.ok_or_else(|| io::Error::other("the process has no id"))?;
+        Ok(Self {
+            process,
+            pid,
+            has_own_group,
+        })
+    }
+
+    /// Waits for the program's end, and passes SIGHUP on to it. Otherwise a closed terminal would
+    /// end only this command, and the program would continue without the lock.
+    pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
+        let mut hangup = signal(SignalKind::hangup())?;
+        loop {
+            tokio::select! {
+                ended = self.process.wait() => return ended,
+                Some(()) = hangup.recv() => self.send(Signal::HUP),
+            }
+        }
+    }
+
+    /// Asks the processes to end, and kills those that do not.
+    pub(super) async fn stop(mut self) {
+        self.send(Signal::TERM);
+        let ending = async {
+            drop(self.process.wait().await);
+            while self.has_own_group && test_kill_process_group(self.pid).is_ok() {
+                sleep(CHECK_EVERY).await;
+            }
+        };
+        if timeout(GRACE, ending).await.is_err() {
+            self.send(Signal::KILL);
+            drop(self.process.wait().await);
+        }
+    }
+
+    fn send(&self, signal: Signal) {
+        let _sent_or_gone = if self.has_own_group {
+            kill_process_group(self.pid, signal)
+        } else {
+            kill_process(self.pid, signal)
+        };
+    }
+}

@@ -1,0 +1,304 @@
+//! Locks and semaphores in the key-value store, laid out as Consul's client libraries do it, so
+//! that programs of both kinds can share them.
+//!
+//! A lock is the key `PREFIX/.lock`, held by a session. For a semaphore, that key lists the
+//! holders, and each contender holds the key `PREFIX/SESSION` to show that it is alive.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::cli::connect::ServerOptions;
+use crate::http::{Client, ClientError, LockedKvJson};
+use crate::types::duration;
+
+const KV: &str = "/v1/kv/";
+/// The flags with which Consul's clients mark the keys of a lock and of a semaphore.
+const LOCK_FLAGS: u64 = 0x2ddc_cbc0_58a5_0c18;
+const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
+/// The session's TTL. As in Consul.
+const TTL: Duration = Duration::from_secs(15);
+/// How long one blocking read waits. As in Consul.
+const WAIT: &str = "15s";
+/// Pause after a failed request, and between attempts during a lock delay.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Why a lock cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ClaimError {
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("{0} is in use as another kind of key; give the same -n everywhere, or another prefix")]
+    OtherKind(String),
+    #[error("the semaphore has the limit {0}; give -n={0}, or another prefix")]
+    OtherLimit(usize),
+    #[error("the session has ended")]
+    SessionEnded,
+}
+
+/// The value of a semaphore's key.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Semaphore {
+    limit: usize,
+    holders: BTreeMap<String, bool>,
+}
+
+/// The state of a lock or semaphore.
+#[derive(Debug, Default)]
+struct Seen {
+    /// The index for a read that waits for the next change.
+    index: u64,
+    /// The modify index of `.lock`; 0 if it does not exist.
+    version: u64,
+    /// The sessions that hold it and are alive.
+    holders: Vec<String>,
+}
+
+/// A session, and the lock or semaphore that it wants or holds.
+#[derive(Debug)]
+pub(super) struct Claim {
+    client: Client,
+    server: ServerOptions,
+    /// Empty, or with a slash at its end.
+    prefix: String,
+    limit: usize,
+    session: String,
+}
+
+impl Claim {
+    /// Creates the session. A limit above 1 means a semaphore.
+    pub(super) async fn open(
+        client: Client,
+        server: ServerOptions,
+        prefix: &str,
+        limit: usize,
+        name: &str,
+    ) -> Result<Self, ClientError> {
+        let behavior = if limit > 1 { "delete" } else { "release" };
+        let body = json!({"Name": name, "TTL": duration::format(TTL), "Behavior": behavior});
+        let body = Bytes::from(body.to_string());
+        let made = client
+            .put("/v1/session/create", "", &server.params(), body)
+            .await?;
+        let made: Value = made.json()?;
+        let session = made.get("ID").and_then(Value::as_str).unwrap_or_default();
+        let parts = prefix.split('/').filter(|part| !part.is_empty());
+        Ok(Self {
+            client,
+            server,
+            prefix: parts.flat_map(|part| [part, "/"]).collect(),
+            limit,
+            session: session.to_owned(),
+        })
+    }
+
+    /// Acquires the lock if that is possible without waiting.
+    pub(super) async fn try_acquire(&self) -> Result<bool, ClaimError> {
+        let acquire = ("acquire", self.session.as_str());
+        loop {
+            let mut seen = self.read(0).await?;
+            if seen.holders.len() >= self.limit {
+                return Ok(false);
+            }
+            if !self.is_semaphore() {
+                return Ok(self.write(&self.key(), acquire, Bytes::new()).await?);
+            }
+            let own = format!("{}{}", self.prefix, self.session);
+            if !self.write(&own, acquire, Bytes::new()).await? {
+                return Err(ClaimError::SessionEnded);
+            }
+            seen.holders.push(self.session.clone());
+            if self.write_holders(seen).await? {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Waits until this session holds the lock, and renews the session meanwhile.
+    pub(super) async fn acquire(&self) -> Result<(), ClaimError> {
+        let acquiring = async {
+            let mut seen = self.read(0).await?;
+            loop {
+                if seen.holders.len() >= self.limit {
+                    seen = self.read(seen.index).await?;
+                } else if self.try_acquire().await? {
+                    return Ok(());
+                } else if let Ok(changed) = timeout(RETRY, self.read(seen.index)).await {
+                    // The time limit is for a lock delay, whose end changes no key.
+                    seen = changed?;
+                }
+            }
+        };
+        tokio::select! {
+            acquired = acquiring => acquired,
+            () = self.keep_alive() => Err(ClaimError::SessionEnded),
+        }
+    }
+
+    /// Returns when this session no longer holds the lock, or that could not be checked.
+    pub(super) async fn lost(&self, retries: u32) {
+        let watching = async {
+            let (mut index, mut failures) = (0, 0);
+            loop {
+                match self.read(index).await {
+                    Ok(seen) if seen.holders.contains(&self.session) => {
+                        (index, failures) = (seen.index, 0);
+                    }
+                    Err(ClaimError::Client(_)) if failures < retries => {
+                        (index, failures) = (0, failures + 1);
+                        sleep(RETRY).await;
+                    }
+                    _ => return,
+                }
+            }
+        };
+        tokio::select! {
+            () = watching => {}
+            () = self.keep_alive() => {}
+        }
+    }
+
+    /// Releases the lock, ends the session, and deletes the key if no other session holds it.
+    pub(super) async fn release(self) -> Result<(), ClaimError> {
+        if !self.is_semaphore() {
+            // Ending the session alone would start the lock delay.
+            self.write(&self.key(), ("release", &self.session), Bytes::new())
+                .await?;
+        }
+        self.on_session("/v1/session/destroy/").await?;
+        // The rest only tidies up: a holder without a session does not count.
+        if let Ok(seen) = self.read(0).await
+            && seen.holders.is_empty()
+            && seen.version > 0
+        {
+            let version = seen.version.to_string();
+            let mut params = self.server.params();
+            params.push(("cas", &version));
+            drop(self.client.delete(KV, &self.key(), &params).await);
+        }
+        Ok(())
+    }
+
+    /// Renews the session. Returns when it has ended, or may have expired.
+    async fn keep_alive(&self) {
+        let mut expires = Instant::now() + TTL;
+        while Instant::now() < expires {
+            let sent = Instant::now();
+            match timeout_at(expires, self.on_session("/v1/session/renew/")).await {
+                Ok(Ok(())) => {
+                    expires = sent + TTL;
+                    sleep(TTL / 3).await;
+                }
+                Ok(Err(ClientError::Status { status: 404, .. })) | Err(_) => return,
+                Ok(Err(_temporary)) => sleep(RETRY).await,
+            }
+        }
+    }
+
+    async fn on_session(&self, endpoint: &str) -> Result<(), ClientError> {
+        let params = self.server.params();
+        self.client
+            .put(endpoint, &self.session, &params, Bytes::new())
+            .await
+            .map(drop)
+    }
+
+    /// Reads the state. With an index above 0, it first waits for a change, but not for ever.
+    async fn read(&self, index: u64) -> Result<Seen, ClaimError> {
+        let (key, after) = (self.key(), index.to_string());
+        let mut params = self.server.params();
+        params.extend([("consistent", ""), ("wait", WAIT)]);
+        params.extend((index > 0).then_some(("index", after.as_str())));
+        params.extend(self.is_semaphore().then_some(("recurse", "")));
+        let path = if self.is_semaphore() {
+            &self.prefix
+        } else {
+            &key
+        };
+        let got = self.client.wait(KV, path, &params).await?;
+        let entries: Vec<LockedKvJson> = if got.text().is_empty() {
+            Vec::new()
+        } else {
+            got.json()?
+        };
+        let mut seen = Seen {
+            index: got.index(),
+            ..Seen::default()
+        };
+        let Some(lock) = entries.iter().find(|entry| entry.kv.key == key) else {
+            return Ok(seen);
+        };
+        if lock.kv.flags != self.flags() {
+            return Err(ClaimError::OtherKind(key));
+        }
+        seen.version = lock.kv.modify_index;
+        let mut alive = entries.iter().filter_map(|entry| entry.session.as_ref());
+        if !self.is_semaphore() {
+            seen.holders.extend(alive.next().cloned());
+            return Ok(seen);
+        }
+        let value = STANDARD
+            .decode(lock.kv.value.as_deref().unwrap_or_default())
+            .ok();
+        let listed = value.and_then(|value| serde_json::from_slice::<Semaphore>(&value).ok());
+        let listed = listed.ok_or(ClaimError::OtherKind(key))?;
+        if listed.limit != self.limit {
+            return Err(ClaimError::OtherLimit(listed.limit));
+        }
+        let is_alive = |holder: &String| alive.clone().any(|session| session == holder);
+        seen.holders
+            .extend(listed.holders.into_keys().filter(is_alive));
+        Ok(seen)
+    }
+
+    /// Writes the holders of a semaphore; false if another contender has changed them meanwhile.
+    async fn write_holders(&self, seen: Seen) -> Result<bool, ClientError> {
+        let holders = seen.holders.into_iter().map(|id| (id, true)).collect();
+        let value = json!(Semaphore {
+            limit: self.limit,
+            holders
+        })
+        .to_string();
+        self.write(
+            &self.key(),
+            ("cas", &seen.version.to_string()),
+            value.into(),
+        )
+        .await
+    }
+
+    async fn write(
+        &self,
+        key: &str,
+        condition: (&str, &str),
+        value: Bytes,
+    ) -> Result<bool, ClientError> {
+        let flags = self.flags().to_string();
+        let mut params = self.server.params();
+        params.extend([condition, ("flags", &flags)]);
+        self.client.put(KV, key, &params, value).await?.json()
+    }
+
+    fn key(&self) -> String {
+        format!("{}.lock", self.prefix)
+    }
+
+    const fn is_semaphore(&self) -> bool {
+        self.limit > 1
+    }
+
+    const fn flags(&self) -> u64 {
+        if self.is_semaphore() {
+            SEMAPHORE_FLAGS
+        } else {
+            LOCK_FLAGS
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! `operator usage instances`: counts services, their instances, and nodes.
+
+use std::collections::BTreeMap;
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::format::{Format, print_json};
+use crate::cli::table::columns;
+use crate::cli::{Failure, World};
+use crate::http::{Client, ClientError};
+
+/// Count services, their instances, and nodes
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Instances {
+    /// Only ordinary services, which Consul calls billable
+    #[arg(long, conflicts_with = "connect")]
+    billable: bool,
+
+    /// Only proxies and gateways of a service mesh
+    #[arg(long)]
+    connect: bool,
+
+    /// Accepted without effect: a cluster has one datacenter
+    #[arg(long = "all-datacenters", hide = true)]
+    _all_datacenters: bool,
+
+    #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
+    read: ReadOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Report {
+    usage: BTreeMap<String, Counts>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Counts {
+    #[serde(default)]
+    nodes: usize,
+    services: usize,
+    service_instances: usize,
+    billable_service_instances: usize,
+    connect_service_instances: BTreeMap<String, usize>,
+}
+
+impl Instances {
+    /// Asks the leader, or with `-stale` any server.
+    pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let client = self.agent.client(&world.env)?;
+        let report = self.fetch(&client).await;
+        let report =
+            report.map_err(|error| Failure::new(format!("Error fetching usage: {error}")))?;
+        if self.format.is_json() {
+            return print_json(&report, world);
+        }
+        let mut parts = Vec::new();
+        for (datacenter, counts) in report.usage {
+            let billable = counts.billable_service_instances;
+            if !self.connect {
+                parts.push(format!(
+                    "Billable Service Instances Total: {billable}\n\
+                     {datacenter} Billable Service Instances: {billable}"
+                ));
+                let services = [(counts.services.to_string(), billable)];
+                parts.push(table(
+                    "Billable Services",
+                    ["Services", "Service instances"],
+                    services,
+                ));
+                parts.push(table(
+                    "Nodes",
+                    ["Datacenter", "Count"],
+                    [(datacenter, counts.nodes)],
+                ));
+            }
+            if !self.billable {
+                let kinds = counts.connect_service_instances;
+                parts.push(table(
+                    "Connect Services",
+                    ["Type", "Service instances"],
+                    kinds,
+                ));
+            }
+        }
+        world.out.line(parts.join("\n\n"));
+        Ok(())
+    }
+
+    async fn fetch(&self, client: &Client) -> Result<Report, ClientError> {
+        let params = self.read.params();
+        let mut report: Report = client
+            .get("/v1/operator/usage", "", &params)
+            .await?
+            .json()?;
+        let nodes: Vec<IgnoredAny> = client.get("/v1/catalog/nodes", "", &params).await?.json()?;
+        for counts in report.usage.values_mut() {
+            counts.nodes = nodes.len();
+        }
+        Ok(report)
+    }
+}
+
+fn table(
+    title: &str,
+    head: [&str; 2],
+    counts: impl IntoIterator<Item = (String, usize)>,
+) -> String {
+    let mut rows = vec![head.map(str::to_owned).to_vec()];
+    rows.extend(
+        counts
+            .into_iter()
+            .map(|(name, count)| vec![name, count.to_string()]),
+    );
+    format!("{title}\n{}", columns(&rows).join("\n"))
+}

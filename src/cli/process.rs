@@ -1,0 +1,45 @@
+//! Child programs and signals, for commands that run for a long time.
+
+use tokio::process::Command;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use super::Failure;
+
+/// The command for a program and its arguments. With a shell, the words are joined to one script.
+pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
+    if uses_shell {
+        // As in Consul, the user's shell is preferred: scripts may use its syntax.
+        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
+        let mut command = Command::new(shell.unwrap_or_else(|| "/bin/sh".into()));
+        command.arg("-c").arg(words.join(" "));
+        return command;
+    }
+    let mut words = words.iter();
+    let mut command = Command::new(words.next().map_or("", String::as_str));
+    command.args(words);
+    command
+}
+
+/// SIGINT and SIGTERM. Once this exists, they no longer end the process by themselves.
+pub(super) struct Interrupt([Signal; 2]);
+
+impl Interrupt {
+    pub(super) fn listen() -> Result<Self, Failure> {
+        let open = |kind| {
+            signal(kind).map_err(|error| Failure::new(format!("Error handling signals: {error}")))
+        };
+        Ok(Self([
+            open(SignalKind::interrupt())?,
+            open(SignalKind::terminate())?,
+        ]))
+    }
+
+    /// Waits for one of the signals.
+    pub(super) async fn received(&mut self) {
+        let [interrupt, terminate] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    }
+}

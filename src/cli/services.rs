@@ -1,0 +1,206 @@
+//! `services`: registers and deregisters services with an agent, from flags or from files.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::connect::{AgentOptions, ServerOptions};
+use super::{Failure, World};
+use crate::config;
+use crate::types::Loose;
+
+/// Register and deregister services with the agent
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Services {
+    Register(Register),
+    Deregister(Deregister),
+}
+
+/// Register services with the agent, which keeps them across restarts
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  quorate services register -name=web -port=80 -tag=v2\n  \
+                        quorate services register web.hcl"
+)]
+pub(super) struct Register {
+    /// Configuration files or directories with `service` blocks, instead of the flags
+    #[arg(value_name = "FILE",
+        conflicts_with_all = ["id", "address", "port", "socket", "kind", "tag", "meta", "tagged_address"])]
+    files: Vec<PathBuf>,
+
+    /// Name of the service
+    #[arg(long)]
+    name: Option<String>,
+
+    /// Id of this instance, unique on its node [default: the name]
+    #[arg(long)]
+    id: Option<String>,
+
+    /// IP address or host name, without a port [default: the node's address]
+    #[arg(long, value_parser = host)]
+    address: Option<String>,
+
+    /// Port of the service
+    #[arg(long)]
+    port: Option<u16>,
+
+    /// Unix socket of the service, instead of address and port
+    #[arg(long, value_name = "PATH")]
+    socket: Option<String>,
+
+    /// Kind of the service, for proxies and gateways
+    #[arg(long)]
+    kind: Option<String>,
+
+    /// A tag; may be repeated
+    #[arg(long)]
+    tag: Vec<String>,
+
+    /// Metadata; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    meta: Vec<(String, String)>,
+
+    /// Another address, such as wan=192.0.2.7:80; may be repeated
+    #[arg(long, value_name = "NAME=HOST:PORT", value_parser = tagged_address)]
+    tagged_address: Vec<(String, Value)>,
+
+    #[command(flatten)]
+    server: ServerOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+/// Deregister services from the agent
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate services deregister -id=web")]
+pub(super) struct Deregister {
+    /// The files with which the services were registered, instead of -id
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Id of the instance
+    #[arg(long)]
+    id: Option<String>,
+
+    #[command(flatten)]
+    server: ServerOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+impl Services {
+    /// Runs the subcommand.
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        match self {
+            Self::Register(register) => register.run(world).await,
+            Self::Deregister(deregister) => deregister.run(world).await,
+        }
+    }
+}
+
+impl Register {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let from_flags = self.name.map(|name| {
+            json!({
+                "Name": name, "ID": self.id, "Kind": self.kind, "Tags": self.tag,
+                "Address": self.address, "Port": self.port, "SocketPath": self.socket,
+                "Meta": BTreeMap::from_iter(self.meta),
+                "TaggedAddresses": BTreeMap::from_iter(self.tagged_address),
+            })
+        });
+        let services = definitions(from_flags, "-name", &self.files)?;
+        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        for service in services {
+            let name = field(&service, "Name").unwrap_or_default();
+            let body = Bytes::from(service.to_string());
+            let done = client
+                .put("/v1/agent/service/register", "", &params, body)
+                .await;
+            done.map_err(|error| {
+                Failure::new(format!("Error registering service {name:?}: {error}"))
+            })?;
+            world.out.line(format!("Registered service: {name}"));
+        }
+        Ok(())
+    }
+}
+
+impl Deregister {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let services = definitions(self.id.map(|id| json!({"ID": id})), "-id", &self.files)?;
+        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        for service in services {
+            let id = field(&service, "ID")
+                .or_else(|| field(&service, "Name"))
+                .unwrap_or_default();
+            let done = client
+                .put("/v1/agent/service/deregister/", &id, &params, Bytes::new())
+                .await;
+            done.map_err(|error| {
+                Failure::new(format!("Error deregistering service {id:?}: {error}"))
+            })?;
+            world.out.line(format!("Deregistered service: {id}"));
+        }
+        Ok(())
+    }
+}
+
+/// The service that the flags describe, or those in the files. All files are checked first.
+fn definitions(
+    from_flags: Option<Value>,
+    flag: &str,
+    files: &[PathBuf],
+) -> Result<Vec<Value>, Failure> {
+    match (from_flags, files) {
+        (Some(service), []) => Ok(vec![service]),
+        (Some(_), _) => Err(Failure::new(format!(
+            "Give either files or {flag}, not both"
+        ))),
+        (None, []) => Err(Failure::misuse(format!(
+            "Give {flag}, or at least one file"
+        ))),
+        (None, files) => match config::load_services(files) {
+            Ok(services) if services.is_empty() => Err(Failure::new(
+                "Error: the files define no service; write service { name = \"web\" }",
+            )),
+            loaded => loaded.map_err(|errors| Failure::new(format!("Error: {errors}"))),
+        },
+    }
+}
+
+/// A field of a definition, in any spelling; `None` if it is empty.
+fn field(service: &Value, name: &str) -> Option<String> {
+    let text = Loose::new(service.clone()).ok()?.text(name).ok()?;
+    (!text.is_empty()).then_some(text)
+}
+
+fn host(text: &str) -> Result<String, &'static str> {
+    if text.contains(':') && text.trim_matches(['[', ']']).parse::<IpAddr>().is_err() {
+        return Err("write only the host, and give the port with -port");
+    }
+    Ok(text.to_owned())
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+fn tagged_address(text: &str) -> Result<(String, Value), &'static str> {
+    const FORM: &str = "write NAME=HOST:PORT";
+    let (name, address) = text.split_once('=').ok_or(FORM)?;
+    let (address, port) = match (address.parse::<SocketAddr>(), host(address)) {
+        (Ok(addr), _) => (addr.ip().to_string(), addr.port()),
+        (_, Ok(host)) => (host, 0),
+        _ => {
+            let (host, port) = address.split_once(':').ok_or(FORM)?;
+            (host.to_owned(), port.parse().map_err(|_no_port| FORM)?)
+        }
+    };
+    Ok((name.to_owned(), json!({"Address": address, "Port": port})))
+}

@@ -1,0 +1,154 @@
+//! Commands against a real agent: services and locks.
+
+use std::process::Stdio;
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tokio::io::AsyncReadExt as _;
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use crate::support::{Agent, PATIENCE, World, quorate};
+
+async fn server(world: &World) -> Agent {
+    let server = world.agent(1, &["-server", "-bootstrap"]);
+    server.write("ready", "").await;
+    // Sessions need the node's health check in the catalogue.
+    crate::support::eventually("the node has its check", || async {
+        let (_, checks) = server.get("/v1/health/state/passing").await;
+        checks.contains("serfHealth").then_some(())
+    })
+    .await;
+    server
+}
+
+/// Runs a command line, and returns its output or its error message.
+async fn run(agent: &Agent, line: &str) -> Result<String, String> {
+    let words: Vec<&str> = line.split(' ').collect();
+    let ran = quorate(&words, Some(agent.url(""))).await;
+    if ran.code == Some(0) {
+        Ok(ran.stdout)
+    } else {
+        Err(ran.stderr)
+    }
+}
+
+/// Starts `lock` with a shell that waits for a child of its own, and returns once that runs.
+async fn hold(agent: &Agent, limit: &str) -> Child {
+    let mut holder = Command::new(env!("CARGO_BIN_EXE_quorate"))
+        .args(["lock", limit, "-pass-stdin", "job", "(printf x; cat); true"])
+        .env("QUORATE_HTTP_ADDR", agent.url(""))
+        .env_remove("SHELL")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let first = holder.stdout.as_mut().unwrap().read_u8();
+    assert_eq!(timeout(PATIENCE, first).await.unwrap().unwrap(), b'x');
+    holder
+}
+
+/// The exit code of a holder, once all processes that share its output have ended.
+async fn ended(mut holder: Child) -> Option<i32> {
+    let _kept_open = holder.stdin.take();
+    let output = timeout(PATIENCE, holder.wait_with_output()).await;
+    output.unwrap().unwrap().status.code()
+}
+
+#[tokio::test]
+async fn services_are_registered_and_deregistered_by_flags_and_by_files() {
+    let world = World::new();
+    let agent = server(&world).await;
+    let line = "services register -name=web -id=web1 -port=80 -tag=a -meta=k=v=w \
+                -tagged-address=wan=[2001:db8::1]:81";
+    assert_eq!(
+        run(&agent, line).await.unwrap(),
+        "Registered service: web\n"
+    );
+    let web = agent.get_json("/v1/agent/service/web1").await;
+    assert_eq!(
+        json!([
+            web["Port"],
+            web["Tags"],
+            web["Meta"],
+            web["TaggedAddresses"]["wan"]
+        ]),
+        json!([80, ["a"], {"k": "v=w"}, {"Address": "2001:db8::1", "Port": 81}])
+    );
+    let file = world.write("db.hcl", "service { name = \"db\" check { ttl = \"1m\" } }");
+    let file = file.display();
+    run(&agent, &format!("services register {file}"))
+        .await
+        .unwrap();
+    assert_eq!(
+        agent.get_json("/v1/agent/checks").await["service:db"]["Type"],
+        "ttl"
+    );
+    run(&agent, "maint -enable -service=db -reason=disk")
+        .await
+        .unwrap();
+    assert!(run(&agent, "maint").await.unwrap().contains("Reason: disk"));
+    let gone = run(&agent, &format!("services deregister {file}")).await;
+    assert_eq!(gone.unwrap(), "Deregistered service: db\n");
+    run(&agent, "services deregister -id=web1").await.unwrap();
+    assert_eq!(agent.get_json("/v1/agent/services").await, json!({}));
+}
+
+#[tokio::test]
+async fn a_semaphore_admits_its_limit_and_a_stopped_holder_frees_its_place() {
+    let world = World::new();
+    let agent = server(&world).await;
+    let (first, mut second) = (hold(&agent, "-n=2").await, hold(&agent, "-n=2").await);
+    for (limit, why) in [
+        (2, "timeout"),
+        (3, "has the limit 2"),
+        (1, "another kind of key"),
+    ] {
+        let refused = run(&agent, &format!("lock -n={limit} -try=1ms job true")).await;
+        assert!(refused.as_ref().unwrap_err().contains(why), "{refused:?}");
+    }
+    let pid = Pid::from_raw(first.id().unwrap().cast_signed()).unwrap();
+    kill_process(pid, Signal::TERM).unwrap();
+    assert_eq!(
+        run(&agent, "lock -n=2 -try=25s job echo third")
+            .await
+            .unwrap(),
+        "third\n"
+    );
+    assert_eq!(ended(first).await, Some(0));
+    drop(second.stdin.take());
+    assert_eq!(ended(second).await, Some(0));
+    assert_eq!(run(&agent, "kv get -keys job/").await.unwrap(), "");
+}
+
+#[tokio::test]
+async fn a_lost_lock_stops_the_program_and_its_children() {
+    let world = World::new();
+    let agent = server(&world).await;
+    let holder = hold(&agent, "-n=1").await;
+    let (_, other) = agent.put("/v1/session/create", "{}").await;
+    let other: Value = serde_json::from_str(&other).unwrap();
+    let acquire = format!(
+        "kv put -acquire -session={} job/.lock",
+        other["ID"].as_str().unwrap()
+    );
+    assert_eq!(
+        run(&agent, &acquire).await.unwrap_err(),
+        "Error! Did not acquire lock\n"
+    );
+    let key = agent.get_json("/v1/kv/job/.lock").await;
+    let release = format!(
+        "kv put -release -session={} job/.lock",
+        key[0]["Session"].as_str().unwrap()
+    );
+    assert_eq!(
+        run(&agent, &release).await.unwrap(),
+        "Success! Lock released on: job/.lock\n"
+    );
+    assert_eq!(ended(holder).await, Some(1));
+    assert_eq!(
+        run(&agent, &acquire).await.unwrap(),
+        "Success! Lock acquired on: job/.lock\n"
+    );
+}
