@@ -2,6 +2,8 @@
 //!
 //! Pure. Each provider declares its table as data; [`crate::Query`] enforces it.
 
+pub(crate) use strsim::levenshtein as distance;
+
 /// The tables of a provider: its own keys, and those that it shares with others.
 pub type Keys = &'static [&'static [Key]];
 
@@ -157,43 +159,9 @@ pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> 
     near.into_iter().map(|(_, name)| name).collect()
 }
 
-/// The Levenshtein distance in characters.
-pub(crate) fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.chars().count()).collect();
-    for (line, left) in a.chars().enumerate() {
-        let mut diagonal = line;
-        let mut before = line + 1;
-        for (cell, right) in row.iter_mut().skip(1).zip(b.chars()) {
-            let change = diagonal + usize::from(left != right);
-            diagonal = *cell;
-            before = change.min(*cell + 1).min(before + 1);
-            *cell = before;
-        }
-        if let Some(first) = row.first_mut() {
-            *first = line + 1;
-        }
-    }
-    row.last().copied().unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_distance_counts_changed_characters() {
-        let rows = [
-            ("", "", 0),
-            ("abc", "", 3),
-            ("", "abc", 3),
-            ("kitten", "sitting", 3),
-            ("tag_nmae", "tag_name", 2),
-            ("région", "region", 1),
-        ];
-        for (a, b, wanted) in rows {
-            assert_eq!(distance(a, b), wanted, "{a} {b}");
-        }
-    }
 
     #[test]
     fn a_misspelt_name_finds_its_neighbours_and_nonsense_finds_all() {

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use super::decode::parse_switch;
 use super::error::ConfigError;
 use super::mask;
 use super::settings::{Kind, SETTINGS, Setting};
-use crate::types::Address;
+use crate::types::{Address, parse_switch};
 
 /// Ids and names of flags that are not settings.
 const DEV: &str = "dev";

@@ -11,6 +11,7 @@ use super::mask;
 use super::place::Place;
 use super::settings::Kind;
 use super::syntax::{self, Entry, Tree};
+use crate::types::parse_switch;
 
 /// A value with the wrong shape.
 pub(super) struct ShapeError {
@@ -126,15 +127,6 @@ pub(super) fn show(tree: &Tree) -> String {
         Tree::Text(text) => format!("{:?}", mask::brief(text)),
         Tree::List(_) => "a list".to_owned(),
         Tree::Block(_) => "a block".to_owned(),
-    }
-}
-
-/// Parses a boolean like Go's `strconv.ParseBool`; `None` for other words.
-pub fn parse_switch(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
     }
 }
 

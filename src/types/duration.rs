@@ -6,44 +6,80 @@
 
 use std::time::Duration;
 
-/// Nanoseconds of each unit. Longer spellings first: `ms` also begins with `m`.
-const UNITS: [(&str, f64); 8] = [
-    ("ns", 1.0),
-    ("us", 1e3),
-    ("\u{b5}s", 1e3),
-    ("\u{3bc}s", 1e3),
-    ("ms", 1e6),
-    ("s", 1e9),
-    ("m", 60e9),
-    ("h", 3600e9),
+/// Nanoseconds of each unit. A unit comes before those that are a suffix of it: `ms` before `s`.
+const UNITS: &[(&str, u128)] = &[
+    ("ns", 1),
+    ("us", 1_000),
+    ("µs", 1_000),
+    ("μs", 1_000),
+    ("ms", 1_000_000),
+    ("s", 1_000_000_000),
+    ("m", 60_000_000_000),
+    ("h", 3_600_000_000_000),
 ];
 
-/// Go's durations are 64-bit counts of nanoseconds.
-const NANOS_MAX: f64 = 9.223_372_036_854_775e18;
+/// More digits than any duration needs, and few enough that the arithmetic cannot overflow.
+const DIGITS_MAX: usize = 20;
 
-/// Reads a duration; one below zero becomes zero. None if the text is not a duration.
-pub(crate) fn parse(text: &str) -> Option<Duration> {
-    let (is_negative, mut rest) = match text.strip_prefix('-') {
-        Some(rest) => (true, rest),
-        None => (false, text.strip_prefix('+').unwrap_or(text)),
-    };
-    if rest == "0" {
-        return Some(Duration::ZERO);
+/// Parses a duration. `0` needs no unit, and negative durations are errors.
+///
+/// # Errors
+/// What is wrong, and how to write it.
+pub fn parse_unsigned(text: &str) -> Result<Duration, &'static str> {
+    let text = text.strip_prefix('+').unwrap_or(text);
+    if text == "0" {
+        return Ok(Duration::ZERO);
     }
-    if rest.is_empty() {
-        return None;
+    if text.is_empty() {
+        return Err("is empty; write a number and a unit, such as 30s or 1h30m");
     }
-    let mut nanos = 0.0;
+    if text.starts_with('-') {
+        return Err("a duration below zero has no meaning here");
+    }
+    let mut rest = text;
+    let mut nanos = 0_u128;
     while !rest.is_empty() {
-        let (term, after) = take_term(rest)?;
-        nanos += term;
+        let (part, after) = parse_part(rest)?;
+        nanos = nanos.saturating_add(part);
         rest = after;
     }
-    if nanos > NANOS_MAX {
-        return None;
+    let nanos = u64::try_from(nanos).map_err(|_too_long| "is longer than 584 years")?;
+    Ok(Duration::from_nanos(nanos))
+}
+
+/// Parses one number with its unit. Returns the nanoseconds and the rest of the text.
+fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
+    const SHAPE: &str = "write numbers with units (ns, us, ms, s, m, h), such as 30s or 1h30m";
+    let number_len = text.find(|c: char| !c.is_ascii_digit() && c != '.');
+    let (number, rest) = text
+        .split_at_checked(number_len.unwrap_or(text.len()))
+        .ok_or(SHAPE)?;
+    let unit_len = rest.find(|c: char| c.is_ascii_digit() || c == '.');
+    let (unit, rest) = rest
+        .split_at_checked(unit_len.unwrap_or(rest.len()))
+        .ok_or(SHAPE)?;
+    if unit.is_empty() {
+        return Err("has no unit; write one, such as 30s or 1h30m");
     }
-    let seconds = if is_negative { 0.0 } else { nanos / 1e9 };
-    Duration::try_from_secs_f64(seconds).ok()
+    let scale = UNITS.iter().find(|(name, _)| *name == unit);
+    let (_, scale) = scale.ok_or(SHAPE)?;
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let is_empty = whole.is_empty() && fraction.is_empty();
+    if is_empty || fraction.contains('.') || whole.len().max(fraction.len()) > DIGITS_MAX {
+        return Err(SHAPE);
+    }
+    let whole: u128 = format!("0{whole}").parse().map_err(|_no_number| SHAPE)?;
+    let part: u128 = format!("0{fraction}").parse().map_err(|_no_number| SHAPE)?;
+    let places = fraction.chars().fold(1_u128, |places, _| places * 10);
+    Ok((whole * scale + part * scale / places, rest))
+}
+
+/// Parses a duration of the API, where a negative one counts as zero; `None` if it is invalid.
+pub(crate) fn parse(text: &str) -> Option<Duration> {
+    match text.strip_prefix('-') {
+        Some(rest) => parse_unsigned(rest).ok().map(|_| Duration::ZERO),
+        None => parse_unsigned(text).ok(),
+    }
 }
 
 /// Writes a duration as Go does: hours, minutes and seconds, or below a second one smaller unit.
@@ -77,16 +113,14 @@ pub(crate) fn format(time: Duration) -> String {
     }
 }
 
-/// Takes one number with its unit off the front.
-fn take_term(text: &str) -> Option<(f64, &str)> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, rest) = text.split_at_checked(end)?;
-    if !number.bytes().any(|b| b.is_ascii_digit()) {
-        return None;
+/// Formats a duration in the largest unit without a fraction. [`parse`] can read it.
+pub(crate) fn format_short(time: Duration) -> String {
+    let nanos = time.as_nanos();
+    let fits = |(_, scale): &&(&str, u128)| nanos.is_multiple_of(*scale);
+    match UNITS.iter().rev().find(fits) {
+        Some((unit, scale)) if nanos > 0 => format!("{}{unit}", nanos / scale),
+        _ => "0s".to_owned(),
     }
-    let number: f64 = number.parse().ok()?;
-    let (unit, nanos) = UNITS.iter().find(|(unit, _)| rest.starts_with(unit))?;
-    Some((number * nanos, rest.strip_prefix(unit)?))
 }
 
 #[cfg(test)]
@@ -123,6 +157,7 @@ mod tests {
         for (text, millis) in rows {
             assert_eq!(parse(text), millis.map(Duration::from_millis), "{text:?}");
         }
+        assert!(parse_unsigned("-3s").is_err());
     }
 
     #[test]
@@ -148,9 +183,8 @@ mod tests {
         #[test]
         fn what_is_written_reads_back(nanos in 0..1_000_000_000_000_000_u64) {
             let time = Duration::from_nanos(nanos);
-            let read = parse(&format(time)).unwrap();
-            // Parsing goes through a float, so it is not exact.
-            prop_assert!(read.abs_diff(time) < Duration::from_micros(1));
+            prop_assert_eq!(parse(&format(time)), Some(time));
+            prop_assert_eq!(parse_unsigned(&format_short(time)), Ok(time));
         }
 
         #[test]

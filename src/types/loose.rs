@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use super::duration;
+use super::{duration, parse_switch};
 
 /// A field that does not hold what it should. Names the field, never its value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -92,11 +92,12 @@ impl Loose {
         let value = self.take(name).unwrap_or(Value::Bool(false));
         match &value {
             Value::Bool(flag) => return Ok(*flag),
-            Value::String(text) => match text.as_str() {
-                "true" | "True" | "TRUE" | "t" | "T" | "1" => return Ok(true),
-                "false" | "False" | "FALSE" | "f" | "F" | "0" | "" => return Ok(false),
-                _ => {}
-            },
+            Value::String(text) if text.is_empty() => return Ok(false),
+            Value::String(text) => {
+                if let Some(flag) = parse_switch(text) {
+                    return Ok(flag);
+                }
+            }
             Value::Number(number) => return Ok(number.as_f64() != Some(0.0)),
             _ => {}
         }

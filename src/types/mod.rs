@@ -17,6 +17,7 @@ mod name;
 mod reason;
 mod remedy;
 mod session;
+mod switch;
 
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
@@ -29,3 +30,4 @@ pub use name::{Datacenter, NameError, NodeName};
 pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub use session::{Session, SessionBehavior};
+pub use switch::parse_switch;

@@ -23,7 +23,7 @@ impl Checker<'_> {
 
     pub(super) fn rejoin_age(&mut self) -> Duration {
         let age = self.parse("server_rejoin_age_max", |text| {
-            let age = crate::config::duration::parse(text)
+            let age = crate::config::parse_duration(text)
                 .map_err(|why| format!("is an invalid duration: {why}"))?;
             if age < REJOIN_AGE_MIN {
                 let why =

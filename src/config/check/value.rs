@@ -13,7 +13,7 @@ use figment::value::Value;
 
 use super::Checker;
 use crate::config::error::ConfigError;
-use crate::config::{duration, mask, settings};
+use crate::config::{mask, parse_duration, settings};
 
 /// The highest value of settings that count something. Chosen: it fits into 32 bits.
 pub(super) const COUNT_MAX: i64 = 0xffff_ffff;
@@ -41,7 +41,7 @@ impl Plain for Option<bool> {
 
 impl Plain for Duration {
     fn read(value: &Value) -> Result<Self, String> {
-        let parsed = duration::parse(value.as_str().unwrap_or_default());
+        let parsed = parse_duration(value.as_str().unwrap_or_default());
         parsed.map_err(|why| format!("is an invalid duration: {why}"))
     }
 }

@@ -27,7 +27,7 @@ pub use setting::{Group, Kind, Setting, Verdict};
 
 use serde_json::{Value, json};
 
-use super::duration;
+use crate::types::duration;
 
 /// The groups, in the order of `--help`.
 const CHAPTERS: &[&[Setting]] = &[
@@ -115,5 +115,5 @@ pub(super) fn is_block(key: &str) -> bool {
 
 /// A duration as it is written in files.
 fn shown(time: std::time::Duration) -> Value {
-    json!(duration::format(time))
+    json!(duration::format_short(time))
 }

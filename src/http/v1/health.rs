@@ -62,9 +62,9 @@ pub(in crate::http) fn service(behind: Behind, ask: Ask) -> Served {
         let (query, wanted) = instances(&ask)?;
         let passing = match ask.params.value("passing") {
             None => false,
-            Some("" | "1" | "t" | "T" | "true" | "True" | "TRUE") => true,
-            Some("0" | "f" | "F" | "false" | "False" | "FALSE") => false,
-            Some(_) => return Err(Refusal::bad("Invalid value for ?passing")),
+            Some("") => true,
+            Some(text) => crate::types::parse_switch(text)
+                .ok_or_else(|| Refusal::bad("Invalid value for ?passing"))?,
         };
         let shape = |answer| match answer {
             Answer::Instances(instances) => {
