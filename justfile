@@ -73,6 +73,10 @@ simulate-many N="200" FIRST="0":
 dist *ARGS:
     cargo build --profile dist --bin quorate {{ARGS}}
 
+# Build a Debian package with that program, into target/debian; needs dpkg-deb.
+package *ARGS: (dist ARGS)
+    config/debian/build "${CARGO_TARGET_DIR:-target}/dist/quorate" "${CARGO_TARGET_DIR:-target}/debian"
+
 # Measure how long forming and recovery take: medians of 20 runs with real processes.
 bench *ARGS:
     cargo bench {{small}} --bench formation -- {{ARGS}}

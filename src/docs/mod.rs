@@ -8,6 +8,9 @@
 #[doc = include_str!("getting-started.md")]
 pub mod getting_started {}
 
+#[doc = include_str!("install.md")]
+pub mod install {}
+
 #[doc = include_str!("architecture.md")]
 pub mod architecture {}
 
