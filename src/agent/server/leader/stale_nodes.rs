@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::raft::Raft;
-use crate::state::{Answer, Command, Query};
+use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, State};
 use crate::types::{Member, MemberStatus, NodeId};
 
 /// A node of the catalogue that gossip has not known for this long is removed. Chosen: an agent
@@ -33,9 +33,11 @@ impl Ghosts {
         if self.is_resting() {
             return;
         }
-        let (_, Answer::Nodes(nodes)) = raft.state().query(&Query::Nodes) else {
+        let state = raft.state();
+        let (_, Answer::Nodes(mut nodes)) = state.query(&Query::Nodes) else {
             return;
         };
+        nodes.retain(|node| has_agent(&state, &node.record));
         let status = |id: NodeId| {
             let is_it = |member: &&Member| member.says.node_id == id;
             members.iter().find(is_it).map(|member| member.status)
@@ -89,12 +91,19 @@ impl Ghosts {
     }
 }
 
+/// Whether a node belongs to an agent. Others were registered through the API, and gossip never
+/// knows them. Version 0.1 wrote no checks, so the metadata that agents add count too.
+fn has_agent(state: &State, node: &NodeRecord) -> bool {
+    let has_check = state.health(node.name.as_str(), SERF_HEALTH).is_some();
+    let has_version = node.meta.iter().any(|(key, _)| key == "consul-version");
+    node.id != NodeId::default() && (has_check || has_version)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::http::fake::server;
     use crate::raft::tests::{Cluster, leader};
-    use crate::state::NodeRecord;
     use crate::types::RaftId;
 
     /// A node that is in the catalogue, and in no member list.
@@ -106,7 +115,7 @@ mod tests {
             name: format!("s{n}").parse().unwrap(),
             address: [192, 0, 2, n].into(),
             datacenter: "dc1".to_owned(),
-            meta: Vec::new(),
+            meta: vec![("consul-version".to_owned(), "1".to_owned())],
         })
     }
 
@@ -171,5 +180,20 @@ mod tests {
         tokio::time::sleep(REST_AFTER).await;
         ghosts.sweep(&leading, &known).await;
         assert_eq!(catalogue(&leading), ["s1"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_external_node_stays_although_gossip_never_knows_it() {
+        let (raft, _follower) = two().await;
+        let mut external = register(9);
+        if let Command::RegisterNode(record) = &mut external {
+            record.meta.clear();
+        }
+        raft.write(external).await.unwrap();
+        let mut stale = Ghosts::default();
+        stale.sweep(&raft, &[]).await;
+        tokio::time::sleep(GHOST_AFTER).await;
+        stale.sweep(&raft, &[]).await;
+        assert_eq!(catalogue(&raft), ["s9"]);
     }
 }
