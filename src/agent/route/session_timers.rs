@@ -19,7 +19,7 @@ use crate::types::{Session, SessionId};
 /// After how many TTLs without renewal a session ends.
 const LIVES: u32 = 2;
 
-/// Pause after a failed write.
+/// Pause after a failed write, and between two walks over all sessions.
 const REST: Duration = Duration::from_secs(1);
 
 /// The end of each session that has a TTL.
@@ -83,13 +83,27 @@ pub(crate) async fn run(raft: Raft, timers: Arc<SessionTimers>) {
     let mut status = raft.watch_status();
     while status.wait_for(Status::is_leader).await.is_ok() {
         *timers.lock() = Ends::default();
-        for session in sessions(&raft, SessionsOf::All) {
-            timers.renew(&session);
-        }
         tokio::select! {
+            () = adopt(&raft, &timers) => {}
             () = lead(&raft, &timers) => {}
             _ended_or_deposed = status.wait_for(|now| !now.is_leader()) => {}
         }
+    }
+}
+
+/// Starts the time of sessions that this leader did not create: those of earlier leaders, whose
+/// log entries may be applied only after the election, and those of a restored snapshot.
+#[expect(clippy::infinite_loop, reason = "it is dropped when leadership ends")]
+async fn adopt(raft: &Raft, timers: &SessionTimers) {
+    let watch = raft.watch(&Query::Sessions(SessionsOf::All));
+    loop {
+        for session in sessions(raft, SessionsOf::All) {
+            if !timers.lock().by_session.contains_key(&session.id) {
+                timers.renew(&session);
+            }
+        }
+        sleep(REST).await;
+        watch.changed().await;
     }
 }
 
@@ -159,5 +173,31 @@ mod tests {
         assert_eq!(timers.next(), Ok(SessionId::new(2)));
         timers.forget(SessionId::new(2));
         assert_eq!(timers.next(), Err(Some(begun + Duration::from_secs(39))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_session_that_appears_after_the_election_expires_too() {
+        let cluster = crate::raft::tests::Cluster::in_memory();
+        let nodes = cluster.found(&[crate::types::RaftId::new(1)]).await;
+        let raft = crate::raft::tests::leader(&nodes).await;
+        tokio::spawn(run(raft.clone(), Arc::default()));
+        sleep(REST * 2).await;
+        let node = crate::state::NodeRecord {
+            id: crate::types::NodeId::new(1),
+            name: "n".parse().unwrap(),
+            address: [192, 0, 2, 1].into(),
+            datacenter: "dc1".to_owned(),
+            meta: Vec::new(),
+        };
+        for command in [
+            Command::RegisterNode(node),
+            Command::BeginSession(session(1, Some(10))),
+        ] {
+            raft.write(command).await.unwrap();
+        }
+        for (seconds, left) in [(19, 1), (3, 0)] {
+            sleep(Duration::from_secs(seconds)).await;
+            assert_eq!(sessions(&raft, SessionsOf::All).len(), left);
+        }
     }
 }
