@@ -84,14 +84,25 @@ pub(super) async fn list<T: Serialize>(
     shape: impl FnOnce(Answer) -> Result<Vec<T>, Refusal>,
 ) -> Result<Reply, Refusal> {
     let (answer, found) = read(&behind, ask, query).await?;
-    let mut items = keep(&behind, ask, shape(answer)?).await?;
+    let items = arrange(&behind, ask, shape(answer)?, node_of).await?;
+    found.reply(ask, &items)
+}
+
+/// Applies `?filter` and `?near` to a list.
+pub(super) async fn arrange<T: Serialize>(
+    behind: &Behind,
+    ask: &Ask,
+    items: Vec<T>,
+    node_of: fn(&T) -> &str,
+) -> Result<Vec<T>, Refusal> {
+    let mut items = keep(behind, ask, items).await?;
     if let Some(near) = ask.params.filled("near") {
         let own = behind.node.own().says.name;
         let near = if near == "_agent" { own.as_str() } else { near };
-        let coordinates = coordinates(&behind).await?;
+        let coordinates = coordinates(behind).await?;
         sort_by_distance(&mut items, near, &coordinates, node_of);
     }
-    found.reply(ask, &items)
+    Ok(items)
 }
 
 /// The items that match `?filter`.

@@ -4,6 +4,17 @@ use serde_json::Value;
 
 use super::{Expression, FilterError, Match, Test};
 
+/// Fields that the JSON of a service omits when they are empty.
+const OMITTED: [&str; 7] = [
+    "Connect",
+    "Kind",
+    "Locality",
+    "Proxy",
+    "ServiceTaggedAddresses",
+    "SocketPath",
+    "TaggedAddresses",
+];
+
 impl Expression {
     pub(super) fn takes(&self, object: &Value) -> Result<bool, FilterError> {
         match self {
@@ -18,18 +29,36 @@ impl Expression {
                 Ok(taken?.into_iter().any(|is_so| is_so))
             }
             Self::Not(part) => Ok(!part.takes(object)?),
-            Self::Match(part) => Ok(part.holds(object)? != part.is_negated),
+            Self::Match(part) => part.takes(object, 0),
         }
     }
 }
 
 impl Match {
-    fn holds(&self, object: &Value) -> Result<bool, FilterError> {
-        let Some(value) = self.find(object)? else {
-            // The map does not have the key: it equals nothing, and counts as empty.
-            return Ok(matches!(self.test, Test::IsEmpty));
+    /// Follows the selector from its name at `depth`. A list of objects matches if one of them does.
+    fn takes(&self, value: &Value, depth: usize) -> Result<bool, FilterError> {
+        let Some(name) = self.selector.get(depth) else {
+            return Ok(self.holds(value)? != self.is_negated);
         };
+        // A missing key of a map equals nothing, and counts as empty.
+        let missing = Ok(matches!(self.test, Test::IsEmpty) != self.is_negated);
+        match (value, value.get(name)) {
+            (_, Some(inner)) => self.takes(inner, depth + 1),
+            (Value::Array(items), _) => items
+                .iter()
+                .try_fold(false, |any, item| Ok(self.takes(item, depth)? || any)),
+            (Value::Object(_), _) if OMITTED.contains(&name.as_str()) => {
+                self.takes(&Value::Null, depth + 1)
+            }
+            (Value::Null, _) => missing,
+            (Value::Object(_), _) if depth > 0 => missing,
+            _ => Err(FilterError::Selector(self.shown())),
+        }
+    }
+
+    fn holds(&self, value: &Value) -> Result<bool, FilterError> {
         match (&self.test, value) {
+            (_, Value::Null) => self.holds(&Value::String(String::new())),
             (Test::Equals(text), Value::String(own)) => Ok(own == text),
             (Test::Equals(text), Value::Bool(own)) => Ok(own.to_string() == *text),
             (Test::Equals(text), Value::Number(own)) => self.equals(own, text),
@@ -48,24 +77,6 @@ impl Match {
                 kind: kind(other),
             }),
         }
-    }
-
-    /// The value of the field; `None` if a map does not have the key. An object always has all its
-    /// fields.
-    fn find<'a>(&self, object: &'a Value) -> Result<Option<&'a Value>, FilterError> {
-        let invalid = || FilterError::Selector(self.shown());
-        let (first, keys) = self.selector.split_first().ok_or_else(invalid)?;
-        let mut value = object.get(first).ok_or_else(invalid)?;
-        for key in keys {
-            let Value::Object(map) = value else {
-                return Err(invalid());
-            };
-            match map.get(key) {
-                Some(inner) => value = inner,
-                None => return Ok(None),
-            }
-        }
-        Ok(Some(value))
     }
 
     fn equals(&self, own: &serde_json::Number, text: &str) -> Result<bool, FilterError> {

@@ -1,9 +1,11 @@
 //! `/v1/health/`: checks, and instances of services with their health.
 
+use std::collections::BTreeSet;
+
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::catalog::instances;
+use super::catalog::{has_meta, instances};
 use crate::http::ask::Ask;
 use crate::http::catalog_shape::{CheckJson, InstanceJson};
 use crate::http::endpoint::Behind;
@@ -34,7 +36,8 @@ pub(in crate::http) fn state(behind: Behind, ask: Ask) -> Served {
             Ok(state) => Some(state),
             // An unknown state has no checks.
             Err(_no_state) => {
-                return async move { Reply::json::<[u8]>(&ask.params, &[]) }.boxed();
+                return async move { Ok(Reply::json::<[u8]>(&ask.params, &[])?.with_index(1)) }
+                    .boxed();
             }
         },
     };
@@ -46,13 +49,32 @@ fn checks(behind: Behind, ask: Ask, of: ChecksOf, missing: &'static str) -> Serv
         if ask.rest.is_empty() {
             return Err(Refusal::bad(missing));
         }
-        let shape = |answer| match answer {
-            Answer::Checks(checks) => Ok(checks.iter().map(CheckJson::from).collect()),
-            _ => Err(Refusal::mismatch()),
+        let is_of_node = matches!(of, ChecksOf::Node(_));
+        let (answer, found) = listing::read(&behind, &ask, Query::Checks(of)).await?;
+        let Answer::Checks(mut checks) = answer else {
+            return Err(Refusal::mismatch());
         };
-        listing::list(behind, &ask, Query::Checks(of), |check| &check.node, shape).await
+        if !is_of_node && ask.params.has("node-meta") {
+            let nodes = nodes_with_meta(&behind, &ask).await?;
+            checks.retain(|check| nodes.contains(&check.node));
+        }
+        let checks = checks.iter().map(CheckJson::from).collect();
+        let checks = listing::arrange(&behind, &ask, checks, |check| &check.node).await?;
+        found.reply(&ask, &checks)
     }
     .boxed()
+}
+
+/// The names of the nodes that match `?node-meta`.
+async fn nodes_with_meta(behind: &Behind, ask: &Ask) -> Result<BTreeSet<String>, Refusal> {
+    let mut read = ask.params.read(Query::CatalogNodes, ask.draw)?;
+    read.min_index = None;
+    let Answer::CatalogNodes(nodes) = behind.node.read(read).await?.answer else {
+        return Err(Refusal::mismatch());
+    };
+    let meta = ask.params.node_meta();
+    let matching = nodes.iter().filter(|node| has_meta(node, &meta));
+    Ok(matching.map(|node| node.info.name.to_string()).collect())
 }
 
 /// The instances of a service with their nodes and checks. `?passing` returns only those that are
