@@ -8,6 +8,7 @@ mod moved;
 mod refresh;
 mod replacement;
 mod rounds;
+mod services;
 
 /// How many tests may start or move their agents at the same time. Only that takes much processor
 /// time.
