@@ -24,6 +24,7 @@ mod lock;
 mod maint;
 mod man;
 mod members;
+mod monitor;
 mod operator;
 mod out;
 mod parse;
@@ -31,6 +32,7 @@ mod process;
 mod reload;
 mod screen;
 mod services;
+mod snapshot;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -168,6 +170,10 @@ enum Command {
     Event(event::Event),
     Lock(lock::Lock),
     Maint(maint::Maint),
+    Monitor(monitor::Monitor),
+    /// Save, restore and inspect backups of the cluster's state
+    #[command(subcommand, arg_required_else_help = true)]
+    Snapshot(snapshot::Snapshot),
     Watch(watch::Watch),
     Discover(discover::Discover),
     Keygen(keygen::Keygen),
@@ -261,6 +267,8 @@ impl Command {
             Self::Services(services) => services.run(world).await,
             Self::Event(event) => event.run(world).await,
             Self::Maint(maint) => maint.run(world).await,
+            Self::Monitor(monitor) => monitor.run(world).await,
+            Self::Snapshot(snapshot) => snapshot.run(world).await,
             Self::Watch(watch) => watch.run(world).await,
             Self::Join(join) => join.run(world).await,
             Self::Leave(leave) => leave.run(world).await,

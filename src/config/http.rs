@@ -86,6 +86,8 @@ pub struct HttpConfig {
     /// How old an answer about nodes and services may be if the request does not say; zero: only
     /// the leader answers.
     pub discovery_max_stale: Duration,
+    /// Whether profiles are served at `/debug/pprof/`.
+    pub enable_debug: bool,
 }
 
 impl Default for HttpConfig {
@@ -102,6 +104,7 @@ impl Default for HttpConfig {
             default_wait: Duration::from_mins(5),
             max_wait: Duration::from_mins(10),
             discovery_max_stale: Duration::ZERO,
+            enable_debug: false,
         }
     }
 }

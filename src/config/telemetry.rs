@@ -1,7 +1,7 @@
 //! The settings for sending metrics.
 
-/// Where metrics are sent.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// Which metrics there are, and where they are sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TelemetryConfig {
     /// Host and port of a statsd server.
     pub statsd: Option<String>,
@@ -9,4 +9,48 @@ pub struct TelemetryConfig {
     pub dogstatsd: Option<String>,
     /// Tags for every value that is sent to it, each as `name:value`.
     pub dogstatsd_tags: Vec<String>,
+    /// The first part of the names that Consul has too.
+    pub metrics_prefix: String,
+    /// Whether the names of gauges are without the machine's host name.
+    pub disable_hostname: bool,
+    /// Beginnings of names, each after `+` to allow or `-` to block such metrics.
+    pub prefix_filter: Vec<String>,
+    /// Whether metrics that match no filter are allowed.
+    pub filter_default: bool,
+}
+
+impl Default for TelemetryConfig {
+    fn default() -> Self {
+        Self {
+            statsd: None,
+            dogstatsd: None,
+            dogstatsd_tags: Vec::new(),
+            metrics_prefix: "consul".to_owned(),
+            disable_hostname: false,
+            prefix_filter: Vec::new(),
+            filter_default: true,
+        }
+    }
+}
+
+impl TelemetryConfig {
+    /// A name with the prefix.
+    pub(crate) fn name(&self, name: &str) -> String {
+        match self.metrics_prefix.as_str() {
+            "" => name.to_owned(),
+            prefix => format!("{prefix}.{name}"),
+        }
+    }
+
+    /// Whether a metric is shown. The longest matching filter decides; `-` wins a tie.
+    pub(crate) fn allows(&self, name: &str) -> bool {
+        let matching = self.prefix_filter.iter().filter_map(|rule| {
+            let (sign, prefix) = rule.split_at_checked(1)?;
+            name.starts_with(prefix)
+                .then_some((prefix.len(), sign == "-"))
+        });
+        matching
+            .max()
+            .map_or(self.filter_default, |(_, is_blocked)| !is_blocked)
+    }
 }

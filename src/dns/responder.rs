@@ -68,7 +68,10 @@ impl Responder {
                     // One more than fits, which shows that something was left out.
                     most: room.answers.saturating_add(1),
                 };
-                self.answer(&question, &labels).await
+                let started = std::time::Instant::now();
+                let found = self.answer(&question, &labels).await;
+                crate::telemetry::series::DNS_DOMAIN_QUERY.record(started.elapsed());
+                found
             }
             None => match self.reverse(&query.name, query.query_type).await {
                 Some(found) => found,

@@ -23,6 +23,15 @@ pub mod scenarios {}
 #[doc = include_str!("glossary.md")]
 pub mod glossary {}
 
+#[doc = include_str!("http-api.md")]
+pub mod http_api {}
+
+#[doc = include_str!("backups.md")]
+pub mod backups {}
+
+#[doc = include_str!("monitoring.md")]
+pub mod monitoring {}
+
 #[doc = include_str!("compatibility.md")]
 pub mod compatibility {}
 

@@ -241,6 +241,13 @@ impl Ask {
         self
     }
 
+    /// The body, for an endpoint that limits it by itself.
+    pub(super) fn into_body(self) -> Body {
+        self.body
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Reads the body as JSON. An empty body is null.
     ///
     /// # Errors

@@ -26,6 +26,7 @@ use super::reply::{Refusal, Reply};
 use super::rules::Rules;
 use super::squeeze;
 use super::ui::Page;
+use crate::services::Services;
 
 /// What the endpoints need to answer requests.
 #[derive(Clone)]
@@ -34,6 +35,8 @@ pub(super) struct Behind {
     pub(super) node: Arc<dyn Node>,
     /// Held while a filter expression is evaluated, so that many of them cannot use all processors.
     pub(super) filtering: Arc<Mutex<()>>,
+    /// Held while a snapshot is restored.
+    pub(super) restoring: Arc<Mutex<()>>,
     /// Answers for requests with `?cached`.
     pub(super) cache: Arc<Cache>,
     /// The settings of the API.
@@ -87,6 +90,12 @@ impl Behind {
         let ended = self.stopping.run_until_cancelled(waiting).await;
         ended.ok_or_else(Refusal::stopping)
     }
+
+    /// The services and checks of the agent.
+    pub(super) fn services(&self) -> Result<&Services, Refusal> {
+        let missing = || Refusal::failed("this agent does not support services");
+        self.node.services().ok_or_else(missing)
+    }
 }
 
 /// The API of an agent. `stopping` is cancelled when the agent is about to stop.
@@ -96,6 +105,7 @@ pub(super) fn router(node: Arc<dyn Node>, stopping: CancellationToken) -> Router
         rules: Arc::new(Rules::new(node.http())),
         node,
         filtering: Arc::default(),
+        restoring: Arc::default(),
         cache: Arc::default(),
         stopping,
     };

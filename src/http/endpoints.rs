@@ -8,7 +8,7 @@ use super::endpoint::Behind;
 use super::reply::{Refusal, Reply};
 use super::v1::{
     agent, autopilot, catalog, coordinate, event, health, host, internal, kv, mesh, operator,
-    session, status, txn, usage, why,
+    profile, session, snapshot, status, telemetry, txn, usage, why,
 };
 use super::v1::{agent_checks, agent_services};
 
@@ -70,7 +70,23 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     row("/v1/agent/version", GET, false, &[], agent::version),
     row("/v1/agent/why", GET, false, &[], why::own),
     row("/v1/agent/reload", PUT, false, &[], agent::reload),
-    row("/v1/agent/metrics", GET, false, &[], agent::metrics),
+    row("/v1/agent/metrics", GET, false, &[], telemetry::metrics),
+    row(
+        "/v1/agent/metrics/stream",
+        GET,
+        false,
+        &[],
+        telemetry::metrics_stream,
+    ),
+    row("/v1/agent/monitor", GET, false, &[], telemetry::monitor),
+    row("/debug/pprof/", GET, false, &[], profile::serve),
+    row(
+        "/v1/snapshot",
+        &[Method::GET, Method::PUT],
+        true,
+        &[],
+        snapshot::serve,
+    ),
     row(
         "/v1/agent/members",
         GET,

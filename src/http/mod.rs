@@ -4,12 +4,14 @@
 //! This module parses, limits and formats; the data come from [`Node`]. The small [`Client`] of the
 //! command line is here too, so that server and client share the definitions of the JSON.
 
+mod archive;
 mod ask;
 mod autopilot_shape;
 mod cache;
 mod catalog_body;
 mod catalog_shape;
 mod client;
+mod content_hash;
 mod door;
 mod endpoint;
 mod endpoints;
@@ -34,16 +36,18 @@ mod v1;
 mod why_shape;
 mod within;
 
+pub(crate) use archive::{ARCHIVE_BYTES_MAX, Archive};
 pub use ask::VALUE_BYTES_MAX;
 pub use autopilot_shape::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
 pub use client::{Access, Client, ClientError, Got, Token, plain_http};
 pub use door::Door;
+pub(crate) use metrics::Metrics;
 pub(crate) use node::OWN_ADDRESS;
 pub use node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
-    PeerName, RaftConfiguration, RaftPeer, Read, Stats,
+    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotChunks, Stats,
 };
 pub use operator_shape::AbandonedJson;
 pub use server::{Api, serve};

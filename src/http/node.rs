@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{HttpConfig, UiConfig};
+use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::services::Services;
 use crate::state::{Answer, Applied, Command, Query, SessionEntry};
 use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, RaftId, SessionId};
@@ -163,6 +165,20 @@ pub struct Abandoned {
     pub wipes_raft: bool,
 }
 
+/// The index and age of a snapshot that a server took.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedSnapshot {
+    /// The index of the last change in it.
+    pub index: u64,
+    /// Whether the server knew a leader.
+    pub known_leader: bool,
+    /// Milliseconds since the server had heard from its leader; 0 on the leader.
+    pub last_contact_ms: u64,
+}
+
+/// The archive of a snapshot, as it arrives from the server.
+pub type SnapshotChunks = BoxStream<'static, Result<Bytes, NodeError>>;
+
 /// Groups of values by name, as `info` prints them.
 pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
 
@@ -218,7 +234,29 @@ pub trait Node: Send + Sync + 'static {
     fn renew_session(
         &self,
         id: SessionId,
-    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>>;
+    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
+        let text = format!("cannot renew {id}: this agent does not support sessions");
+        Box::pin(async { Err(NodeError::Failed(text)) })
+    }
+
+    /// Lets a server take a snapshot of the state.
+    fn save_snapshot(
+        &self,
+        _consistency: Consistency,
+    ) -> BoxFuture<'_, Result<(SavedSnapshot, SnapshotChunks), NodeError>> {
+        let text = "this agent does not support snapshots".to_owned();
+        Box::pin(async { Err(NodeError::Failed(text)) })
+    }
+
+    /// The number of entries of each kind in this server's copy of the state; empty on a client.
+    fn state_counts(&self) -> Vec<(&'static str, usize)> {
+        Vec::new()
+    }
+
+    /// The current settings for metrics.
+    fn telemetry(&self) -> TelemetryConfig {
+        TelemetryConfig::default()
+    }
 
     /// The raft configuration from the leader, or from any server if `stale` is set.
     fn raft_configuration(
@@ -239,24 +277,38 @@ pub trait Node: Send + Sync + 'static {
     /// Reloads the settings. Returns when that is done, or with every mistake in them.
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// The services and checks of this agent.
-    fn services(&self) -> &Services;
+    /// The services and checks of this agent; `None` if it does not support them.
+    fn services(&self) -> Option<&Services> {
+        None
+    }
 
     /// Why this agent does not serve, or that it does. Answers at once.
     fn why(&self) -> Report;
 
     /// Returns when the answer of [`Self::why`] may have changed, apart from ages.
-    fn why_changed(&self) -> BoxFuture<'static, ()>;
+    fn why_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
 
     /// What every server reports about itself, sorted by name. All are asked at the same time, with
     /// one second to answer.
-    fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>>;
+    fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
+        Box::pin(async { Vec::new() })
+    }
 
     /// The settings of the web page.
-    fn ui(&self) -> UiConfig;
+    fn ui(&self) -> UiConfig {
+        UiConfig {
+            enabled: false,
+            content_path: "/ui/".to_owned(),
+            label: None,
+        }
+    }
 
     /// The current settings of the API.
-    fn http(&self) -> HttpConfig;
+    fn http(&self) -> HttpConfig {
+        HttpConfig::default()
+    }
 
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;

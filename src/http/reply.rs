@@ -198,6 +198,8 @@ pub(super) struct Reply {
     status: StatusCode,
     headers: Vec<(HeaderName, HeaderValue)>,
     body: Bytes,
+    /// A body that is sent as it is produced, in place of `body`.
+    stream: Option<Body>,
 }
 
 impl Reply {
@@ -207,6 +209,7 @@ impl Reply {
             status: StatusCode::OK,
             headers: Vec::new(),
             body: Bytes::new(),
+            stream: None,
         }
     }
 
@@ -216,6 +219,7 @@ impl Reply {
             status: StatusCode::NOT_FOUND,
             headers: Vec::new(),
             body: Bytes::new(),
+            stream: None,
         }
     }
 
@@ -236,6 +240,15 @@ impl Reply {
             headers: vec![(CONTENT_TYPE, JSON)],
             ..Self::empty()
         })
+    }
+
+    /// 200 with a body that is sent as it is produced.
+    pub(super) fn stream(content_type: &'static str, body: Body) -> Self {
+        Self {
+            stream: Some(body),
+            headers: vec![(CONTENT_TYPE, HeaderValue::from_static(content_type))],
+            ..Self::empty()
+        }
     }
 
     /// Changes the status.
@@ -272,6 +285,7 @@ impl Reply {
                 StatusCode::SERVICE_UNAVAILABLE
             },
             body: reason.into(),
+            stream: None,
             headers: vec![(CONTENT_TYPE, TEXT)],
         }
     }
@@ -353,7 +367,7 @@ impl Reply {
 
     /// The HTTP response.
     pub(super) fn into_response(self) -> Response {
-        let mut response = Response::new(Body::from(self.body));
+        let mut response = Response::new(self.stream.unwrap_or_else(|| self.body.into()));
         *response.status_mut() = self.status;
         response.headers_mut().extend(self.headers);
         response

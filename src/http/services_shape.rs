@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::content_hash::content_hash;
 use crate::services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::state::CheckEntry;
 use crate::types::{Health, Service};
@@ -71,18 +72,11 @@ impl AgentServiceJson {
     }
 
     /// Adds a hash of the content, and returns it too.
-    pub(super) fn hashed(mut self) -> (Self, String) {
-        let content = serde_json::to_vec(&self).unwrap_or_default();
-        let hash = format!("{:x}", fnv1a(&content));
+    pub(super) fn hashed(mut self, service: &Service) -> (Self, String) {
+        let hash = content_hash(service);
         self.content_hash.clone_from(&hash);
         (self, hash)
     }
-}
-
-/// The 64-bit FNV-1a hash, which is the same in every version of this program.
-fn fnv1a(bytes: &[u8]) -> u64 {
-    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 /// The state of a service, with the service and its checks.

@@ -196,9 +196,10 @@ impl Raft {
             return Err(WriteError::TooLarge { bytes, max });
         }
         self.await_lease().await;
+        let applied = super::measure::write(&command);
         let writing = Box::pin(self.inner.raft.client_write(Proposal(command)));
         match timeout(CONFIRM_DEADLINE, writing).await {
-            Ok(written) => Ok(written?.data),
+            Ok(written) => Ok(written.inspect(|_| applied())?.data),
             Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),
         }
     }

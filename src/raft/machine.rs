@@ -17,7 +17,7 @@ use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
 use super::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::watchers::{Watch, Watchers};
-use crate::state::{Applied, Changes, Query, State};
+use crate::state::{Applied, Changes, Command, Query, State};
 
 /// Entries that are applied before the state is published and their writers are answered. Bounds
 /// how long the first entry of a large batch waits for the last.
@@ -94,11 +94,25 @@ impl Machine {
         (machine, published, ended)
     }
 
-    fn apply_one(&mut self, entry: Entry, changes: &mut Changes) -> Applied {
+    async fn apply_one(&mut self, entry: Entry, changes: &mut Changes) -> Applied {
         let index = entry.log_id.index();
         self.applied = Some(entry.log_id);
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
+            EntryPayload::Normal(proposal) if matches!(proposal.0, Command::Restore { .. }) => {
+                // Reading a large state on the runtime's threads would delay heartbeats.
+                let (mut state, mut noted) = (Box::new(self.state.clone()), changes.clone());
+                let work = move || {
+                    (
+                        state.apply_noting(index, &proposal.0, &mut noted),
+                        state,
+                        noted,
+                    )
+                };
+                let (applied, state, noted) = self.snapshots.storage().work(work).await;
+                (self.state, *changes) = (*state, noted);
+                applied
+            }
             EntryPayload::Normal(proposal) => self.state.apply_noting(index, &proposal.0, changes),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
@@ -126,7 +140,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let mut changes = Changes::default();
             for item in batch {
                 let (entry, responder) = item?;
-                let applied = self.apply_one(entry, &mut changes);
+                let applied = self.apply_one(entry, &mut changes).await;
                 answers.extend(responder.map(|responder| (responder, applied)));
             }
             self.published.lock_delays.note(&changes);

@@ -29,6 +29,7 @@ mod handle;
 mod lease;
 mod log;
 mod machine;
+mod measure;
 mod membership;
 mod network;
 pub mod offline;

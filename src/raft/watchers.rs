@@ -85,6 +85,9 @@ impl Watchers {
 
     /// Wakes the watches that these changes affect.
     pub(super) fn wake(&self, changes: &Changes) {
+        if changes.is_restored {
+            return self.wake_all();
+        }
         if self.count.load(Ordering::Acquire) == 0 {
             return;
         }

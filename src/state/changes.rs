@@ -48,6 +48,8 @@ pub(crate) struct Changes {
     pub(crate) topics: Vec<Topic>,
     /// Keys that were unlocked because their session ended, each with its lock delay.
     pub(crate) lock_delays: Vec<(Key, Duration)>,
+    /// Whether the whole state was replaced.
+    pub(crate) is_restored: bool,
 }
 
 impl Changes {

@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::txn::{TxnDone, TxnOp};
-use super::{Removal, UserEvent};
+use super::txn::{KvVerb, TxnDone, TxnOp};
+use super::{Removal, RestoreStep, UserEvent};
 use crate::types::{
     AutopilotConfig, Check, Coordinate, Locality, NodeId, NodeName, Service, Session, SessionId,
 };
@@ -86,6 +86,42 @@ pub enum Command {
     SetCoordinates(Vec<(String, Coordinate)>),
     /// Stores a user event for agents to fetch.
     FireEvent(UserEvent),
+    /// Replaces the state with a saved one, in several log entries.
+    Restore {
+        /// A random number that all entries of one restore share.
+        id: u64,
+        /// What this entry does.
+        step: RestoreStep,
+    },
+}
+
+impl Command {
+    /// The result of the command if it locks a key during its lock delay. Delays depend on a clock,
+    /// so the leader checks them before it writes the command.
+    pub(crate) fn refusal_by_lock_delay(
+        &self,
+        is_delayed: impl Fn(&str) -> bool,
+    ) -> Option<Applied> {
+        match self {
+            Self::KvLock {
+                key,
+                is_release: false,
+                ..
+            } => is_delayed(key).then_some(Applied::Mismatch),
+            Self::Txn(ops) => (0..).zip(ops).find_map(|(at, op)| match op {
+                TxnOp::Kv {
+                    verb: KvVerb::Lock,
+                    key,
+                    ..
+                } if is_delayed(key) => Some(Applied::Txn(TxnDone {
+                    results: Vec::new(),
+                    errors: vec![(at, format!("failed to lock key {key:?} due to lock delay"))],
+                })),
+                _ => None,
+            }),
+            _ => None,
+        }
+    }
 }
 
 /// A request to register a node, optionally with a service and checks.

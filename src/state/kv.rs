@@ -156,6 +156,10 @@ impl Kv {
     pub(super) fn prune(&mut self, limit: usize) {
         self.tombstones.prune(limit);
     }
+
+    pub(super) fn len(&self) -> usize {
+        self.rows.len()
+    }
 }
 
 impl Row {

@@ -23,6 +23,7 @@ mod query;
 mod reading;
 mod register;
 mod removed;
+mod restore;
 mod sessions;
 mod tables;
 #[cfg(test)]
@@ -40,6 +41,8 @@ pub use query::{
 };
 pub use register::SERF_HEALTH;
 pub use removed::{Removal, RemovalEntry, Removals};
+pub(crate) use restore::EXPORT_BYTES_MAX;
+pub use restore::RestoreStep;
 pub use tables::Tables;
 pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 
@@ -82,6 +85,7 @@ impl State {
         command: &Command,
         changes: &mut Changes,
     ) -> Applied {
+        let index = self.shifted(index);
         match command {
             Command::KvSet {
                 key,
@@ -113,6 +117,7 @@ impl State {
                 changes.note(Topic::Autopilot);
                 return self.autopilot.set(index, config, *cas);
             }
+            Command::Restore { id, step } => return self.restore(index, *id, step, changes),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);
@@ -284,7 +289,7 @@ impl State {
             Query::Coordinates { .. } => self.tables.coordinates.index(),
             Query::Events => self.tables.events.index(),
         };
-        index.max(1)
+        index.max(self.index_floor(query))
     }
 
     /// The topics that a blocking query waits on. No other change can alter its result.

@@ -96,6 +96,10 @@ impl Nodes {
         let found = known.find(|(_, entry)| entry.record.id == id);
         found.filter(|_| id != NodeId::default())
     }
+
+    pub(super) fn len(&self) -> usize {
+        self.rows.len()
+    }
 }
 
 #[cfg(test)]

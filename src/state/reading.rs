@@ -184,6 +184,20 @@ impl State {
             SessionsOf::Id(id) => sessions.get(*id).cloned().into_iter().collect(),
         }
     }
+
+    /// The number of entries of each kind, by the names of Consul's metrics. It walks over all
+    /// instances of services.
+    pub(crate) fn counts(&self) -> [(&'static str, usize); 4] {
+        let mut names: Vec<_> = self.tables.catalog.all_places().map(|it| it.0).collect();
+        let instances = names.len();
+        names.dedup();
+        [
+            ("kv_entries", self.kv.len()),
+            ("nodes", self.nodes.len()),
+            ("service_instances", instances),
+            ("services", names.len()),
+        ]
+    }
 }
 
 impl From<NodeEntry> for CatalogNode {

@@ -6,6 +6,7 @@ use super::catalog::Catalog;
 use super::coordinates::Coordinates;
 use super::events::Events;
 use super::locks::Locks;
+use super::restore::Restores;
 use super::sessions::Sessions;
 
 /// Services, checks, sessions, locks, coordinates and events.
@@ -16,6 +17,7 @@ pub struct Tables {
     pub(super) locks: Locks,
     pub(super) coordinates: Coordinates,
     pub(super) events: Events,
+    pub(super) restores: Restores,
 }
 
 impl Tables {

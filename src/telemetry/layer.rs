@@ -50,24 +50,7 @@ where
     }
 
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
-        let mut fields = Fields::new();
-        let spans = ctx.event_scope(event).into_iter();
-        for span in spans.flat_map(Scope::from_root) {
-            if let Some(gathered) = span.extensions().get::<Gathered>() {
-                fields.extend(gathered.fields.iter().cloned());
-            }
-        }
-        let mut own = Gathered::default();
-        event.record(&mut own);
-        fields.append(&mut own.fields);
-        let metadata = event.metadata();
-        let line = Line {
-            time: SystemTime::now(),
-            level: (*metadata.level()).into(),
-            target: metadata.target(),
-            message: own.message,
-            fields,
-        };
+        let (line, metadata) = (line_of(event, &ctx), event.metadata());
         let text = line.render(self.format);
         // There is nowhere to report a failure to write the log.
         drop(
@@ -75,6 +58,31 @@ where
                 .make_writer_for(metadata)
                 .write_all(text.as_bytes()),
         );
+    }
+}
+
+/// The line for an event, with the fields of its spans.
+pub(super) fn line_of<S>(event: &Event<'_>, ctx: &Context<'_, S>) -> Line<'static>
+where
+    S: Subscriber + for<'span> LookupSpan<'span>,
+{
+    let mut fields = Fields::new();
+    let spans = ctx.event_scope(event).into_iter();
+    for span in spans.flat_map(Scope::from_root) {
+        if let Some(gathered) = span.extensions().get::<Gathered>() {
+            fields.extend(gathered.fields.iter().cloned());
+        }
+    }
+    let mut own = Gathered::default();
+    event.record(&mut own);
+    fields.append(&mut own.fields);
+    let metadata = event.metadata();
+    Line {
+        time: SystemTime::now(),
+        level: (*metadata.level()).into(),
+        target: metadata.target(),
+        message: own.message,
+        fields,
     }
 }
 

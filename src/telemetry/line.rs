@@ -26,7 +26,7 @@ pub enum Format {
 pub(super) type Fields = Vec<(&'static str, Value)>;
 
 /// One event, ready to be written.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Line<'a> {
     /// The timestamp.
     pub(super) time: SystemTime,

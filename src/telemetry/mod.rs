@@ -31,13 +31,16 @@ mod file;
 mod layer;
 mod level;
 mod line;
+mod monitor;
 mod outputs;
+pub(crate) mod series;
 mod syslog;
 mod time;
 
 pub use file::Rotation;
 pub use level::{Level, LevelError};
 pub use line::Format;
+pub(crate) use monitor::Monitor;
 pub use outputs::{LineWriter, LogFileError, Outputs};
 pub use syslog::Facility;
 pub use time::rfc3339;
@@ -47,6 +50,7 @@ use tracing::subscriber::SetGlobalDefaultError;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, Registry, reload};
 
 use layer::Lines;
@@ -86,6 +90,7 @@ pub fn init(level: Level, format: Format) -> Result<Dial, LogError> {
 /// [`LogError`] if there is a log already.
 pub fn init_to(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogError> {
     let (subscriber, dial) = dialled(level, format, outputs);
+    let subscriber = subscriber.with(monitor::layer());
     tracing::subscriber::set_global_default(subscriber).map_err(|source| LogError { source })?;
     Ok(dial)
 }
@@ -99,7 +104,14 @@ where
     dialled(level, format, writer).0
 }
 
-fn dialled<W>(level: Level, format: Format, writer: W) -> (impl Subscriber + Send + Sync, Dial)
+fn dialled<W>(
+    level: Level,
+    format: Format,
+    writer: W,
+) -> (
+    impl Subscriber + for<'span> LookupSpan<'span> + Send + Sync,
+    Dial,
+)
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {

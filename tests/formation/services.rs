@@ -119,3 +119,24 @@ async fn a_reload_brings_the_services_of_files_before_it_answers() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_lock_delay_holds_for_a_single_write_and_for_a_transaction() {
+    let world = World::new();
+    let agent = world.agent(1, &["-server", "-bootstrap"]);
+    agent.led().await;
+    let session = async || {
+        let body = r#"{"Checks": [], "LockDelay": "60s"}"#;
+        let created = agent.put("/v1/session/create", body).await.1;
+        let created: Value = serde_json::from_str(&created).unwrap();
+        created["ID"].as_str().unwrap().to_owned()
+    };
+    let acquire = async |id: &str| agent.put(&format!("/v1/kv/a?acquire={id}"), "").await.1;
+    let (first, second) = (session().await, session().await);
+    assert_eq!(acquire(&first).await, "true");
+    agent.put(&format!("/v1/session/destroy/{first}"), "").await;
+    assert_eq!(acquire(&second).await, "false");
+    let ops = json!([{"KV": {"Verb": "lock", "Key": "a", "Session": second}}]);
+    let (status, text) = agent.put("/v1/txn", &ops.to_string()).await;
+    assert!(status == 409 && text.contains("lock delay"), "{text}");
+}

@@ -155,9 +155,8 @@ pub(crate) fn serve(opened: Vec<Opened>, parts: &Arc<Parts>, tasks: &Tasks) -> O
             drop(one.socket);
         });
     }
-    tasks.spawn("watches", watches::run(api.clone(), parts.settings.watch()));
-    let telemetry = Arc::new(parts.config.telemetry.clone());
-    tasks.spawn("statsd", statsd::run(api, telemetry));
+    tasks.spawn("watches", watches::run(api, parts.settings.watch()));
+    tasks.spawn("statsd", statsd::run(AgentNode::new(Arc::clone(parts))));
     first
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod dns;
 pub(crate) mod http;
 pub(crate) mod node;
 pub(crate) mod server_port;
+mod snapshot;
 pub(crate) mod stats;
 pub(crate) mod statsd;
 pub(crate) mod watches;

@@ -11,9 +11,10 @@ use crate::agent::protocol::call;
 use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
-use crate::config::{HttpConfig, UiConfig};
+use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::http::{
-    Abandoned, AutopilotReport, Found, Node, NodeError, Own, PeerName, RaftConfiguration, Read,
+    Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
+    RaftConfiguration, Read, SavedSnapshot, SnapshotChunks,
 };
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
@@ -151,8 +152,24 @@ impl Node for AgentNode {
         .boxed()
     }
 
-    fn services(&self) -> &Services {
-        &self.parts.services
+    fn services(&self) -> Option<&Services> {
+        Some(&self.parts.services)
+    }
+
+    fn save_snapshot(
+        &self,
+        consistency: Consistency,
+    ) -> BoxFuture<'_, Result<(SavedSnapshot, SnapshotChunks), NodeError>> {
+        super::snapshot::save(Arc::clone(&self.parts), consistency).boxed()
+    }
+
+    fn state_counts(&self) -> Vec<(&'static str, usize)> {
+        let raft = self.parts.raft.iter();
+        raft.flat_map(|raft| raft.state().counts()).collect()
+    }
+
+    fn telemetry(&self) -> TelemetryConfig {
+        self.parts.settings.now().telemetry.clone()
     }
 
     fn why(&self) -> Report {

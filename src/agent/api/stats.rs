@@ -185,6 +185,14 @@ fn autopilot(report: &AutopilotReport) -> Group {
     let healthy = voters().filter(|server| server.is_healthy).count();
     group([
         ("failure_tolerance", report.failure_tolerance.to_string()),
+        (
+            "healthy",
+            report
+                .servers
+                .iter()
+                .all(|server| server.is_healthy)
+                .to_string(),
+        ),
         ("healthy_voters", healthy.to_string()),
         ("voters", voters().count().to_string()),
     ])

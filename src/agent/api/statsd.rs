@@ -1,44 +1,28 @@
-//! Sends the values of `/v1/agent/metrics` to statsd or Datadog, as gauges.
+//! Sends the values of `/v1/agent/metrics` to statsd or Datadog.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use serde_json::Value;
 use tokio::net::UdpSocket;
-use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
 
-use crate::config::TelemetryConfig;
-use crate::definition::Question;
 use crate::host::Refused;
-use crate::http::Api;
+use crate::http::{Metrics, Node};
+use crate::telemetry::series::until_next_interval;
 
-/// The interval, as in Consul.
-const EVERY: Duration = Duration::from_secs(10);
 /// The largest datagram, in bytes; it fits into one packet on every network.
 const DATAGRAM_BYTES: usize = 1_400;
 
 /// Sends for ever. Returns immediately if no server is configured.
-pub(crate) async fn run(api: Api, to: Arc<TelemetryConfig>) {
+pub(crate) async fn run(node: impl Node) {
+    let to = node.telemetry();
     if to.statsd.is_none() && to.dogstatsd.is_none() {
         return;
     }
-    let question = Question {
-        path: "/v1/agent/metrics",
-        rest: String::new(),
-        params: Vec::new(),
-    };
-    let mut ticks = interval(EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failed = Refused::default();
     loop {
-        ticks.tick().await;
-        let Ok((_, metrics)) = api.ask(&question, 0).await else {
-            continue;
-        };
-        let plain = to.statsd.iter().map(|addr| (addr, lines(&metrics, None)));
+        tokio::time::sleep(until_next_interval()).await;
+        let metrics = Metrics::of(&node);
+        let plain = to.statsd.iter().map(|addr| (addr, metrics.statsd(None)));
         let tagged = to.dogstatsd.iter();
-        let tagged = tagged.map(|addr| (addr, lines(&metrics, Some(&to.dogstatsd_tags))));
+        let tagged = tagged.map(|addr| (addr, metrics.statsd(Some(&to.dogstatsd_tags))));
         for (addr, lines) in plain.chain(tagged) {
             if let Err(error) = send(addr, &lines).await
                 && let Some(count) = failed.tell()
@@ -68,55 +52,25 @@ async fn send(addr: &str, lines: &[String]) -> std::io::Result<()> {
     socket.send(datagram.as_bytes()).await.map(drop)
 }
 
-/// One line for each value. Labels are written as tags if the server supports them, otherwise as
-/// part of the name, as in Consul.
-fn lines(metrics: &Value, tags: Option<&[String]>) -> Vec<String> {
-    let gauges = metrics.get("Gauges").and_then(Value::as_array);
-    let line = |gauge: &Value| {
-        let mut name = gauge.get("Name")?.as_str()?.to_owned();
-        let value = gauge.get("Value")?.as_f64()?;
-        let labels = gauge.get("Labels").and_then(Value::as_object);
-        let labels = labels.into_iter().flatten();
-        let labels = labels.filter_map(|(name, value)| Some((name, value.as_str()?)));
-        let mut after = String::new();
-        if let Some(tags) = tags {
-            let labels = labels.map(|(name, value)| format!("{name}:{value}"));
-            let all: Vec<String> = labels.chain(tags.iter().cloned()).collect();
-            if !all.is_empty() {
-                after = format!("|#{}", all.join(","));
-            }
-        } else {
-            for (_, value) in labels {
-                name = format!("{name}.{value}");
-            }
-        }
-        let name = name.replace([':', ' ', '|'], "_");
-        Some(format!("{name}:{value}|g{after}\n"))
-    };
-    gauges.into_iter().flatten().filter_map(line).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[tokio::test]
     async fn values_are_sent_in_datagrams_that_are_not_cut() {
         let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let gauge = json!({"Name": "quorate.why", "Value": 1.0, "Labels": {"code": "leads"}});
-        let metrics = json!({"Gauges": vec![gauge; 100]});
-        let (plain, tags) = (lines(&metrics, None), ["env:prod".to_owned()]);
-        assert_eq!(plain[0], "quorate.why.leads:1|g\n");
-        let tagged = lines(&metrics, Some(&tags));
-        assert_eq!(tagged[0], "quorate.why:1|g|#code:leads,env:prod\n");
+        let metrics = Metrics::of(&crate::http::fake::FakeNode::default());
+        let plain = [metrics.statsd(None), metrics.statsd(None)].concat();
+        assert!(plain.concat().len() > DATAGRAM_BYTES);
+        assert!(plain.contains(&"quorate.why.ready:0|g\n".to_owned()));
+        let tagged = metrics.statsd(Some(&["env:prod".to_owned()]));
+        assert!(tagged.contains(&"quorate.why:0|g|#code:ready,env:prod\n".to_owned()));
         let addr = server.local_addr().unwrap().to_string();
         send(&addr, &plain).await.unwrap();
         let (mut got, mut buffer) = (String::new(), [0; 2_000]);
         while got.len() < plain.concat().len() {
             let len = server.recv(&mut buffer).await.unwrap();
-            assert!(len <= DATAGRAM_BYTES && buffer[..len].ends_with(b"|g\n"));
+            assert!(len <= DATAGRAM_BYTES && buffer[..len].ends_with(b"\n"));
             got.push_str(std::str::from_utf8(&buffer[..len]).unwrap());
         }
         assert_eq!(got, plain.concat());

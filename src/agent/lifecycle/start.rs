@@ -235,6 +235,7 @@ fn spawn_server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, lives: Li
     tasks.spawn("reconcile", duties.run(move || membership.cluster()));
     let sessions = session_timers::run(raft.clone(), local.timers());
     tasks.spawn("sessions", sessions);
+    tasks.spawn("metrics", crate::agent::server::metrics::run(raft.clone()));
     tasks.spawn(
         "addresses",
         addresses::run(parts.gossip.watch(), raft.clone()),

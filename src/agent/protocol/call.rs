@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use super::{Envelope, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode};
 use crate::bootstrap;
-use crate::http::{AutopilotReport, Found, NodeError, PeerName, RaftConfiguration, Read};
+use crate::http::{
+    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
+    SavedSnapshot,
+};
 use crate::rpc::{Pool, RpcError};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{NodeName, RaftId, SessionId};
@@ -121,5 +124,11 @@ calls! {
     }
     renew_session(id: SessionId) -> Option<SessionEntry> {
         Request::RenewSession(id), Response::Session(entry) => entry
+    }
+    save_snapshot(consistency: Consistency) -> (SocketAddr, u64, SavedSnapshot) {
+        Request::SaveSnapshot(consistency), Response::Snapshot(at, id, saved) => (at, id, saved)
+    }
+    snapshot_chunk(id: u64) -> bytes::Bytes {
+        Request::SnapshotChunk(id), Response::SnapshotChunk(chunk) => chunk
     }
 }

@@ -16,7 +16,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::bootstrap;
-use crate::http::{AutopilotReport, Found, NodeError, PeerName, RaftConfiguration, Read};
+use crate::http::{
+    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
+    SavedSnapshot,
+};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId};
 use crate::why::Said;
@@ -64,6 +67,10 @@ pub(crate) enum Request {
     Autopilot,
     /// Renews a session. Only the leader keeps the times.
     RenewSession(SessionId),
+    /// Takes a snapshot for a backup.
+    SaveSnapshot(Consistency),
+    /// Asks the server that took the snapshot with this id for its next chunk.
+    SnapshotChunk(u64),
 }
 
 /// A raft message, and the cluster that it belongs to.
@@ -170,6 +177,10 @@ pub(crate) enum Response {
     Autopilot(AutopilotReport),
     /// For `RenewSession`; `None` if there is no such session.
     Session(Option<SessionEntry>),
+    /// For `SaveSnapshot`: the server that holds the snapshot, and its id there.
+    Snapshot(SocketAddr, u64, SavedSnapshot),
+    /// For `SnapshotChunk`; empty after the last one.
+    SnapshotChunk(Bytes),
 }
 
 /// A reason in transit. The code is text, so that newer versions can send codes that this one does

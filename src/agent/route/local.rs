@@ -9,13 +9,15 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::session_timers::SessionTimers;
+use super::snapshots::Snapshots;
 use super::voters;
 use crate::agent::protocol::upgrade;
 use crate::agent::protocol::{Request, Response};
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::http::{
-    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, RaftPeer, Read,
+    Archive, AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, RaftPeer,
+    Read, SavedSnapshot,
 };
 use crate::raft::{Freshness, Raft, ReadError, Status, WriteError};
 use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf, State};
@@ -32,6 +34,7 @@ pub(crate) struct Local {
     report: Arc<watch::Sender<AutopilotReport>>,
     /// When sessions expire, while this server leads.
     timers: Arc<SessionTimers>,
+    snapshots: Arc<Snapshots>,
 }
 
 impl Local {
@@ -51,6 +54,7 @@ impl Local {
             stopping,
             report: Arc::default(),
             timers: Arc::default(),
+            snapshots: Arc::default(),
         }
     }
 
@@ -107,6 +111,11 @@ impl Local {
             }
             Request::Removal(raft_id) => self.removal(*raft_id),
             Request::Autopilot => self.autopilot(),
+            Request::SaveSnapshot(consistency) => self.save_snapshot(*consistency).await,
+            Request::SnapshotChunk(id) => {
+                let chunk = self.snapshots.next(*id).await;
+                chunk.map_or_else(Response::Failed, Response::SnapshotChunk)
+            }
             Request::RenewSession(id) => self.renew(*id).await,
             Request::TransferLeader(to) => voters::transfer(&self.raft, to.as_deref()).await,
             Request::Raft(_) | Request::Founding(_) | Request::Why => {
@@ -146,11 +155,8 @@ impl Local {
         if let Err(error) = upgrade::check(&self.gossip.members(), &status.peers) {
             return Some(Response::Failed(error));
         }
-        let is_delayed = matches!(
-            command,
-            Command::KvLock { key, is_release: false, .. } if self.raft.is_lock_delayed(key)
-        );
-        is_delayed.then_some(Response::Written(Applied::Mismatch))
+        let refused = command.refusal_by_lock_delay(|key| self.raft.is_lock_delayed(key));
+        refused.map(Response::Written)
     }
 
     async fn write(&self, command: Command) -> Response {
@@ -200,6 +206,32 @@ impl Local {
             },
             _ => Response::Found(found),
         }
+    }
+
+    /// The address of this server's own port.
+    pub(crate) fn addr(&self) -> Option<SocketAddr> {
+        self.gossip.own().server().map(|server| server.rpc_addr)
+    }
+
+    async fn save_snapshot(&self, consistency: Consistency) -> Response {
+        if consistency != Consistency::Stale
+            && let Err(response) = self.barrier(Freshness::Quorum).await
+        {
+            return response;
+        }
+        let (Some((state, age)), Some(addr)) = (self.state(), self.addr()) else {
+            return Response::NotLeader;
+        };
+        let (status, now_ms) = (self.raft.status(), self.host.now_ms());
+        let saved = SavedSnapshot {
+            index: state.last_index(),
+            known_leader: status.leader.is_some(),
+            last_contact_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+        };
+        let offered = self
+            .snapshots
+            .offer(move || Archive::pack(&state, status.term, now_ms));
+        offered.map_or_else(Response::Failed, |id| Response::Snapshot(addr, id, saved))
     }
 
     /// Renews a session, if it still exists.

@@ -10,6 +10,7 @@ mod pulse;
 pub(crate) mod rebalance;
 pub(crate) mod servers;
 pub(crate) mod session_timers;
+mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod voters;
@@ -26,6 +27,7 @@ use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::rpc::{Outcome, Pool, RpcError};
+use crate::telemetry::series;
 use local::Local;
 use servers::Servers;
 
@@ -71,7 +73,9 @@ impl Router {
     /// `NoServers`, at once, on a client that knows none. Otherwise the error of the last attempt,
     /// when the hold time is over.
     pub(crate) async fn ask<T>(&self, call: Call<T>) -> Result<T, NodeError> {
-        (call.answer)(self.forward(call.request).await?)
+        series::CLIENT_RPC.count();
+        let response = self.forward(call.request).await;
+        (call.answer)(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
     }
 
     /// Like [`Self::ask`], for another agent's request, whose response is passed on as it is.

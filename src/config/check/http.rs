@@ -37,6 +37,7 @@ impl Checker<'_> {
             default_wait: self.get("default_query_time"),
             max_wait: self.get("max_query_time"),
             discovery_max_stale: self.get("discovery_max_stale"),
+            enable_debug: self.get("enable_debug"),
         }
     }
 

@@ -7,10 +7,23 @@ use crate::config::TelemetryConfig;
 impl Checker<'_> {
     pub(super) fn telemetry(&mut self) -> TelemetryConfig {
         let tags = self.elements("telemetry.dogstatsd_tags");
+        let filters = self.elements("telemetry.prefix_filter");
+        for rule in filters
+            .iter()
+            .filter(|rule| !plain_text(rule).starts_with(['+', '-']))
+        {
+            self.refuse("telemetry.prefix_filter", rule, "has to begin with + or -");
+        }
         TelemetryConfig {
             statsd: self.parse("telemetry.statsd_address", host_and_port),
             dogstatsd: self.parse("telemetry.dogstatsd_addr", host_and_port),
             dogstatsd_tags: tags.iter().map(plain_text).collect(),
+            metrics_prefix: self
+                .parse("telemetry.metrics_prefix", prefix)
+                .unwrap_or_default(),
+            disable_hostname: self.get("telemetry.disable_hostname"),
+            prefix_filter: filters.iter().map(plain_text).collect(),
+            filter_default: self.get("telemetry.filter_default"),
         }
     }
 }
@@ -24,5 +37,14 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
         Ok(text.to_owned())
     } else {
         Err("has to be a host and a port, as in 127.0.0.1:8125")
+    }
+}
+
+fn prefix(text: &str) -> Result<String, &'static str> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    if text.chars().all(is_plain) && !text.starts_with(|c: char| c.is_ascii_digit()) {
+        Ok(text.to_owned())
+    } else {
+        Err("may have only letters, digits, dots, dashes and underscores, and no digit first")
     }
 }

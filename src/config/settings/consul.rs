@@ -15,7 +15,7 @@ const ENTERPRISE: &str = "it belongs to Consul Enterprise";
 const OWN_LOG: &str = "the raft log has its own format";
 const OVERRIDDEN: &str = "Consul overrides it too";
 const NO_SENDING: &str = "metrics are not sent there; they are at /v1/agent/metrics";
-const METRICS_AS_THEY_ARE: &str = "metrics are at /v1/agent/metrics, always and all of them";
+const METRICS_AS_THEY_ARE: &str = "metrics are always at /v1/agent/metrics";
 const OWN_GOSSIP: &str = "the timing of gossip is fixed";
 const NO_CLOUD: &str = "there is no connection to HashiCorp's cloud";
 const NO_CACHE: &str = "agents have no cache";
@@ -95,7 +95,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("http_config.max_header_bytes", Integer, Idle("the size of request headers has a fixed \
                                                        limit")),
     row("disable_http_unprintable_char_filter", Switch, Idle("keys may contain any character")),
-    row("enable_debug", Switch, Missing("there are no profiles at /debug/pprof")).holds(&["false"]),
     row("ui_config.dir", Text, Missing("Quorate's own web page is shown instead of these files")).flag("ui-dir").was(&["ui_dir"]),
     row("ui_config.metrics_provider", Text, Missing("the web page has no graphs")),
     row("ui_config.metrics_provider_files", List, Idle("the web page has no graphs")),
@@ -118,12 +117,8 @@ pub(super) const ROWS: &[Setting] = &[
     row("cloud", Any, Missing(NO_CLOUD)).secret(),
     row("log_sublevels", Map, Missing("log_level applies to all parts")),
     // Metrics.
-    row("telemetry.disable_hostname", Switch, Idle(METRICS_AS_THEY_ARE)),
     row("telemetry.disable_per_tenancy_usage_metrics", Switch, Idle(METRICS_AS_THEY_ARE)),
     row("telemetry.enable_host_metrics", Switch, Missing("there are no metrics of the machine")).holds(&["false"]),
-    row("telemetry.filter_default", Switch, Idle(METRICS_AS_THEY_ARE)),
-    row("telemetry.prefix_filter", List, Idle(METRICS_AS_THEY_ARE)),
-    row("telemetry.metrics_prefix", Text, Missing("names of metrics begin with quorate")),
     row("telemetry.prometheus_retention_time", Duration, Idle(METRICS_AS_THEY_ARE)),
     row("telemetry.retry_failed_connection", Switch, Idle(NO_SENDING)),
     row("telemetry.statsite_address", Text, Missing(NO_SENDING)),

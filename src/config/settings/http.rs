@@ -115,6 +115,14 @@ pub(super) const ROWS: &[Setting] = &[
     .flag("max-query-time")
     .default("600s"),
     Setting::new(
+        "enable_debug",
+        Kind::Switch,
+        Http,
+        |c| json!(c.http.enable_debug),
+        "Serve profiles of processor time and memory at /debug/pprof/.",
+    )
+    .default("false"),
+    Setting::new(
         "discovery_max_stale",
         Kind::Duration,
         Http,

@@ -36,9 +36,9 @@ fn a_policy_that_denies_never_ends_in_an_open_api() {
 
 #[test]
 fn what_is_missing_is_told_once_and_what_holds_anyway_is_not() {
-    let told = warnings("ports { grpc = 8502 grpc_tls = 8503 } enable_debug = true");
+    let told = warnings("ports { grpc = 8502 grpc_tls = 8503 } disable_remote_exec = false");
     let wanted = [
-        "enable_debug has no effect: there are no profiles at /debug/pprof",
+        "disable_remote_exec has no effect: there is no `exec`",
         "ports.grpc, ports.grpc_tls have no effect: there is no gRPC, so no Envoy proxy can be \
          attached",
     ];

@@ -100,6 +100,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("limits.txn_max_req_len", "100", ""),
     ("default_query_time", "\"10s\"", "10s"),
     ("max_query_time", "\"20s\"", "20s"),
+    ("enable_debug", "true", ""),
     ("discovery_max_stale", "\"10s\"", ""),
     ("unix_sockets.user", "\"1000\"", ""),
     ("unix_sockets.group", "\"1000\"", ""),
@@ -166,6 +167,10 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("syslog_facility", "\"DAEMON\"", ""),
     ("telemetry.statsd_address", "\"127.0.0.1:8125\"", ""),
     ("telemetry.dogstatsd_addr", "\"127.0.0.1:8125\"", ""),
+    ("telemetry.metrics_prefix", "\"c\"", ""),
+    ("telemetry.disable_hostname", "true", ""),
+    ("telemetry.prefix_filter", "[\"-consul.raft\"]", ""),
+    ("telemetry.filter_default", "false", ""),
     ("telemetry.dogstatsd_tags", "[\"env:prod\"]", ""),
 ];
 

@@ -44,7 +44,7 @@ fn without_a_word_the_defaults_hold() {
         "limits": {
             "http_max_conns_per_client": 200, "https_handshake_timeout": "5s", "kv_max_value_size": 524288, "txn_max_req_len": 524288
         },
-        "default_query_time": "5m", "max_query_time": "10m", "discovery_max_stale": "0s",
+        "default_query_time": "5m", "max_query_time": "10m", "discovery_max_stale": "0s", "enable_debug": false,
         "unix_sockets": { "user": null, "group": null, "mode": null },
         "domain": "consul.", "alt_domain": null, "recursors": [],
         "dns_config": {
@@ -72,7 +72,8 @@ fn without_a_word_the_defaults_hold() {
         "log_rotate_duration": "24h", "log_rotate_max_files": 0, "enable_syslog": false,
         "syslog_facility": "LOCAL0",
         "telemetry": {
-            "statsd_address": null, "dogstatsd_addr": null, "dogstatsd_tags": []
+            "statsd_address": null, "dogstatsd_addr": null, "dogstatsd_tags": [], "metrics_prefix": "consul",
+            "disable_hostname": false, "prefix_filter": [], "filter_default": true
         }
     }"#;
     assert_eq!(shown, serde_json::from_str::<Value>(wanted).unwrap());
@@ -350,7 +351,7 @@ fn files_mean_the_same_however_they_were_saved() {
 fn it_is_told_where_each_setting_came_from() {
     let files = Files::new(&[(
         "a.hcl",
-        "datacenter = \"a\"\nretry_join = [\"a\",\n  \"b\"]\ntelemetry { metrics_prefix = \"c\" }",
+        "datacenter = \"a\"\nretry_join = [\"a\",\n  \"b\"]\ntelemetry { statsite_address = \"c\" }",
     )]);
     let words = [
         "agent",
@@ -374,5 +375,5 @@ fn it_is_told_where_each_setting_came_from() {
     assert_eq!(of("ports.http"), "8500 default");
     assert_eq!(of("encrypt"), "\"hidden\" -encrypt");
     assert_eq!(of("pid_file"), "null");
-    assert!(of("telemetry.metrics_prefix").starts_with("\"c\" a.hcl:4:13 no effect: "));
+    assert!(of("telemetry.statsite_address").starts_with("\"c\" a.hcl:4:13 no effect: "));
 }

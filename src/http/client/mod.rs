@@ -6,6 +6,7 @@
 mod cause;
 mod plain;
 mod silence;
+mod stream;
 mod url;
 
 use std::fmt;
@@ -324,19 +325,35 @@ impl Client {
         url: Url,
         body: Bytes,
     ) -> Result<(StatusCode, Got), ClientError> {
-        let verb = match method {
-            Method::PUT => "Put",
-            Method::POST => "Post",
-            Method::DELETE => "Delete",
-            _ => "Get",
-        };
-        let asked = url.to_string();
-        let sent = |why: String| ClientError::Sent {
+        let (verb, asked) = (verb(&method), url.to_string());
+        let answer = self.begin(method, url, body, ANSWER_WITHIN).await?;
+        let status = answer.status();
+        let index = answer.headers().get("x-consul-index");
+        let index = index.and_then(|value| value.to_str().ok()?.parse().ok());
+        let body = read(answer).await.map_err(|why| ClientError::Sent {
             verb,
             url: asked.clone(),
             why,
+        })?;
+        let got = Got {
+            url: asked,
+            body,
+            index: index.unwrap_or_default(),
         };
-        let mut request = self.http.request(method, url.clone()).body(body);
+        Ok((status, got))
+    }
+
+    /// Sends a request, and waits for the headers of the answer. The time limit includes its body.
+    async fn begin(
+        &self,
+        method: Method,
+        url: Url,
+        body: Bytes,
+        within: Duration,
+    ) -> Result<Response, ClientError> {
+        let (verb, asked) = (verb(&method), url.to_string());
+        let request = self.http.request(method, url.clone());
+        let mut request = request.timeout(within).body(body);
         if let Some(Token(token)) = &self.token {
             let mut value = reqwest::header::HeaderValue::from_str(token)
                 .map_err(|_unprintable| ClientError::Token)?;
@@ -357,23 +374,27 @@ impl Client {
             addr: host_and_port(&url),
             seconds: self.patience.whole().as_secs(),
         })?;
-        let answer = begun.map_err(|error| sent(innermost(&error, socket)))?;
-        let status = answer.status();
-        let index = answer.headers().get("x-consul-index");
-        let index = index.and_then(|value| value.to_str().ok()?.parse().ok());
-        let body = read(answer).await.map_err(sent)?;
-        let got = Got {
+        begun.map_err(|error| ClientError::Sent {
+            verb,
             url: asked,
-            body,
-            index: index.unwrap_or_default(),
-        };
-        Ok((status, got))
+            why: innermost(&error, socket),
+        })
     }
 
     /// Sends a request that an agent can always answer at once. Returns after any answer or a
     /// refused connection.
     async fn touch(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
+    }
+}
+
+/// The method as Go's errors spell it.
+const fn verb(method: &Method) -> &'static str {
+    match *method {
+        Method::PUT => "Put",
+        Method::POST => "Post",
+        Method::DELETE => "Delete",
+        _ => "Get",
     }
 }
 

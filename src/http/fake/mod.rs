@@ -362,8 +362,8 @@ impl Node for FakeNode {
         ready(self.call("reload".to_owned(), ())).boxed()
     }
 
-    fn services(&self) -> &Services {
-        &self.services
+    fn services(&self) -> Option<&Services> {
+        Some(&self.services)
     }
 
     fn why(&self) -> Report {

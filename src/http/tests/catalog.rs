@@ -293,3 +293,51 @@ async fn the_page_gets_services_with_their_health_and_a_node_with_all_that_is_on
     );
     assert_rows(&served, &[("GET /v1/internal/ui/node/none", 404, "")]).await;
 }
+
+#[tokio::test]
+async fn filters_reach_into_lists_and_omitted_fields_and_node_meta_selects_checks() {
+    let served = serve_fake().await;
+    for (id, status) in [("w1", "passing"), ("w2", "critical")] {
+        write(&served, "PUT /v1/catalog/register", &web("ext", id, status)).await;
+    }
+    for (target, count) in [
+        ("health/service/web?filter=Checks.Status==passing", 1),
+        ("health/service/web?filter=Service.Kind==``", 2),
+        (
+            "catalog/service/web?filter=ServiceTaggedAddresses.lan.Port==1",
+            0,
+        ),
+        ("health/checks/web?node-meta=rack:a", 2),
+        ("health/checks/web?node-meta=rack:b", 0),
+        ("health/state/any?node-meta=rack:b", 0),
+    ] {
+        let found = json_of(&served, &format!("/v1/{target}")).await;
+        assert_eq!(found.as_array().unwrap().len(), count, "{target}");
+    }
+}
+
+#[tokio::test]
+async fn an_agent_lists_only_the_events_that_are_meant_for_it() {
+    let served = serve_fake().await;
+    let service = json!({"Name": "web", "Tags": ["v1"]});
+    write(&served, "PUT /v1/agent/service/register", &service).await;
+    for (target, status) in [
+        ("a?node=s.", 200),
+        ("b?node=other", 200),
+        ("c?service=web&tag=v1", 200),
+        ("d?service=web&tag=v2", 200),
+        ("e?service=db", 200),
+        ("f?node=(", 500),
+    ] {
+        let seen = send(&served, &format!("PUT /v1/event/fire/{target}"), "").await;
+        assert_eq!(seen.status, status, "{target}");
+    }
+    let events = json_of(&served, "/v1/event/list").await;
+    let names: Vec<_> = events
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| &it["Name"])
+        .collect();
+    assert_eq!(names, ["a", "c"]);
+}

@@ -9,7 +9,6 @@ use tokio::task::JoinError;
 use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::listing;
-use crate::http::metrics::{self, MetricsJson};
 use crate::http::node::{NodeError, OWN_ADDRESS};
 use crate::http::reply::{Refusal, Reply};
 use crate::http::shape::{MemberJson, SelfJson, VersionJson};
@@ -59,21 +58,6 @@ pub(in crate::http) fn members(
         let members = members.iter().map(MemberJson::from).collect();
         let members = listing::keep(&behind, &ask, members).await?;
         Reply::json(&ask.params, &members)
-    }
-    .boxed()
-}
-
-/// The agent's metrics, as Consul's JSON or, with `?format=prometheus`, as Prometheus' text.
-pub(in crate::http) fn metrics(
-    behind: Behind,
-    ask: Ask,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let gauges = metrics::gauges(&behind.node.why(), &behind.node.own().stats);
-        if ask.params.value("format") == Some("prometheus") {
-            return Ok(Reply::prometheus(metrics::prometheus(&gauges)));
-        }
-        Reply::json(&ask.params, &MetricsJson::new(behind.node.now_ms(), gauges))
     }
     .boxed()
 }

@@ -25,7 +25,7 @@ pub(in crate::http) fn checks(
     ask: Ask,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let checks = behind.node.services().checks();
+        let checks = behind.services()?.checks();
         let shown = checks.iter().map(CheckJson::from).collect();
         let kept = listing::keep(&behind, &ask, shown).await?;
         let by_id = kept
@@ -43,7 +43,7 @@ pub(in crate::http) fn register(
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let check = CheckDefinition::read(ask.into_object().await?)?;
-        let services = behind.node.services();
+        let services = behind.services()?;
         services.register_check(check).await?;
         sync(services).await;
         Ok(Reply::empty())
@@ -57,7 +57,7 @@ pub(in crate::http) fn deregister(
     ask: Ask,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let services = behind.node.services();
+        let services = behind.services()?;
         services.deregister_check(&ask.rest).await?;
         sync(services).await;
         Ok(Reply::empty())
@@ -117,7 +117,7 @@ pub(in crate::http) fn update(
 
 /// Sets the state of a check. Waits for the catalogue only if the state has changed.
 async fn speak(behind: &Behind, id: &str, status: Health, text: &str) -> Result<Reply, Refusal> {
-    let services = behind.node.services();
+    let services = behind.services()?;
     if services.speak(id, status, text).await? {
         sync(services).await;
     }
@@ -133,12 +133,12 @@ pub(in crate::http) fn health_by_id(
         if ask.rest.is_empty() {
             return Err(Refusal::bad("Missing serviceID"));
         }
-        let Some(service) = behind.node.services().service(&ask.rest) else {
+        let Some(service) = behind.services()?.service(&ask.rest) else {
             let text = format!("ServiceId {} not found", ask.rest);
             let nothing = ServiceHealthJson::<CheckJson>::nothing();
             return answer(&ask, &text, StatusCode::NOT_FOUND, &nothing);
         };
-        let checks = behind.node.services().checks();
+        let checks = behind.services()?.checks();
         let (word, health) = health(&behind, &service, &checks);
         answer(&ask, word.as_str(), status(word), &health)
     }
@@ -154,9 +154,9 @@ pub(in crate::http) fn health_by_name(
         if ask.rest.is_empty() {
             return Err(Refusal::bad("Missing service Name"));
         }
-        let services = behind.node.services().services();
+        let services = behind.services()?.services();
         let named = services.values().filter(|it| it.name == ask.rest);
-        let checks = behind.node.services().checks();
+        let checks = behind.services()?.checks();
         let all = named.map(|service| health(&behind, service, &checks));
         let (words, all): (Vec<Word>, Vec<_>) = all.unzip();
         if let Some(worst) = words.into_iter().max() {

@@ -23,7 +23,7 @@ pub(in crate::http) fn services(
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let datacenter = behind.node.own().says.datacenter;
-        let services = behind.node.services().services();
+        let services = behind.services()?.services();
         let services = services.values();
         let shown = services.map(|service| AgentServiceJson::new(service, datacenter.as_str()));
         let kept = listing::keep(&behind, &ask, shown.collect()).await?;
@@ -42,11 +42,11 @@ pub(in crate::http) fn service(
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let datacenter = behind.node.own().says.datacenter;
-        let services = behind.node.services();
+        let services = behind.services()?;
         let known = ask.params.filled("hash").map(str::to_owned);
         let look = || {
             let service = services.service(&ask.rest)?;
-            Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed())
+            Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
         };
         if let Some(known) = known {
             let wait = ask.params.read(Query::Events, ask.draw)?.wait;
@@ -86,7 +86,7 @@ pub(in crate::http) fn register(
             let text = "Invalid SidecarService: there is no service mesh; register without it";
             return Err(Refusal::bad(text));
         }
-        let services = behind.node.services();
+        let services = behind.services()?;
         services.register(definition, replaces).await?;
         sync(services).await;
         Ok(Reply::empty())
@@ -100,7 +100,7 @@ pub(in crate::http) fn deregister(
     ask: Ask,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let services = behind.node.services();
+        let services = behind.services()?;
         services.deregister(&ask.rest).await?;
         sync(services).await;
         Ok(Reply::empty())
@@ -140,7 +140,7 @@ async fn maintain(
     let is_on = parse_switch(enable)
         .ok_or_else(|| Refusal::bad(format!("Invalid value for enable: {enable:?}")))?;
     let reason = params.value("reason").unwrap_or_default();
-    let services = behind.node.services();
+    let services = behind.services()?;
     services.maintain(service, is_on, reason).await?;
     sync(services).await;
     Ok(Reply::empty())

@@ -1,10 +1,15 @@
 //! `/v1/event/`: short messages to all agents.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use regex_lite::{Regex, RegexBuilder};
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::catalog::write;
 use crate::http::ask::{Ask, Bound};
@@ -12,10 +17,13 @@ use crate::http::endpoint::Behind;
 use crate::http::node::Read;
 use crate::http::reply::{Refusal, Reply};
 use crate::state::{Answer, Command, Query, UserEvent};
-use crate::types::EventId;
+use crate::types::{EventId, Service};
 
 /// The largest payload. Consul's agents cannot send larger messages by gossip.
 const PAYLOAD_BYTES_MAX: usize = 512;
+
+/// The largest filter when compiled, as for `?filter`.
+const PATTERN_BYTES_MAX: usize = 32 * 1024;
 
 /// An event in Consul's format.
 #[derive(Debug, Serialize)]
@@ -73,6 +81,10 @@ pub(in crate::http) fn fire(
                 "Cannot provide tag filter without service filter",
             ));
         }
+        for name in ["node", "service", "tag"] {
+            pattern(&filter(name))
+                .map_err(|error| Refusal::failed(format!("Invalid {name} filter: {error}")))?;
+        }
         let params = ask.params.clone();
         event.payload = ask.into_value(Bound::USUAL).await?;
         if event.payload.len() > PAYLOAD_BYTES_MAX {
@@ -87,7 +99,7 @@ pub(in crate::http) fn fire(
     .boxed()
 }
 
-/// The last events, oldest first. As Consul's clients expect, the index of the list is computed
+/// The last events for this agent, oldest first. As Consul's clients expect, the index of the list is computed
 /// from the id of the newest event. A blocking read returns when that changes.
 pub(in crate::http) fn list(
     behind: Behind,
@@ -101,15 +113,19 @@ pub(in crate::http) fn list(
             min_index: None,
             ..asked.clone()
         };
+        let (node, until) = (behind.node.own().says.name, Instant::now() + asked.wait);
         loop {
-            let has_waited = read.min_index.is_some();
+            let waited_at = read.min_index;
             let found = behind.clone().read(read).await?;
             let Answer::Events(mut events) = found.answer else {
                 return Err(Refusal::mismatch());
             };
             events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
+            let services = behind.services()?.services();
+            events.retain(|(_, event)| is_for(event, node.as_str(), &services));
             let index = events.last().map_or(1, |(_, event)| index(event.id));
-            if has_waited || known != Some(index) {
+            let wait = until.saturating_duration_since(Instant::now());
+            if wait.is_zero() || waited_at == Some(found.index) || known != Some(index) {
                 let events = events.iter();
                 let events = events.map(|(index, event)| EventJson::new(*index, event));
                 let events: Vec<EventJson> = events.collect();
@@ -117,11 +133,32 @@ pub(in crate::http) fn list(
             }
             read = Read {
                 min_index: Some(found.index),
+                wait,
                 ..asked.clone()
             };
         }
     }
     .boxed()
+}
+
+/// Whether the filters of an event select a node with these services.
+fn is_for(event: &UserEvent, node: &str, services: &BTreeMap<String, Arc<Service>>) -> bool {
+    let filters = [&event.node_filter, &event.service_filter, &event.tag_filter];
+    let [Ok(nodes), Ok(names), Ok(tags)] = filters.map(|text| pattern(text)) else {
+        return false;
+    };
+    let is_selected = |service: &Arc<Service>| {
+        let has_tag = service.tags.iter().any(|tag| tags.is_match(tag));
+        (names.is_match(&service.id) || names.is_match(&service.name))
+            && (has_tag || event.tag_filter.is_empty())
+    };
+    nodes.is_match(node) && (event.service_filter.is_empty() || services.values().any(is_selected))
+}
+
+fn pattern(text: &str) -> Result<Regex, regex_lite::Error> {
+    RegexBuilder::new(text)
+        .size_limit(PATTERN_BYTES_MAX)
+        .build()
 }
 
 /// The two halves of an id, combined by exclusive or.

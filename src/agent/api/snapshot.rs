@@ -1,0 +1,43 @@
+//! Downloads a snapshot from a server, as fast as the client of the API reads it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::running::Parts;
+use crate::http::{Consistency, NodeError, SavedSnapshot, SnapshotChunks};
+
+/// Time limit for one chunk. Chosen: the first one waits until the largest state is compressed.
+const CHUNK_WITHIN: Duration = Duration::from_mins(2);
+
+/// Lets a server take a snapshot.
+pub(super) async fn save(
+    parts: Arc<Parts>,
+    consistency: Consistency,
+) -> Result<(SavedSnapshot, SnapshotChunks), NodeError> {
+    if upgrade::has_older(&parts.gossip.members()) {
+        let text = "servers of version 0.1 cannot save snapshots; upgrade them first";
+        return Err(NodeError::Failed(text.to_owned()));
+    }
+    let (server, id, saved) = parts.router.ask(call::save_snapshot(consistency)).await?;
+    // Until the answer has begun, an error can still be reported with its text.
+    let first = fetch(&parts, server, id).await?;
+    let rest = stream::try_unfold(parts, move |parts| async move {
+        let chunk = fetch(&parts, server, id).await?;
+        Ok((!chunk.is_empty()).then_some((chunk, parts)))
+    });
+    Ok((saved, stream::iter([Ok(first)]).chain(rest).boxed()))
+}
+
+async fn fetch(parts: &Parts, server: SocketAddr, id: u64) -> Result<Bytes, NodeError> {
+    let call = call::snapshot_chunk(id);
+    if let Some(local) = parts.router.local().filter(|it| it.addr() == Some(server)) {
+        return (call.answer)(local.answer(&call.request).await);
+    }
+    let fetched = call.send(parts.router.pool(), server, CHUNK_WITHIN).await;
+    fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {error}")))
+}

@@ -1,0 +1,118 @@
+//! Snapshots that a server holds while an agent downloads them.
+//!
+//! An archive may be larger than a frame, so the agent fetches it in chunks from the server that
+//! took it. The archive is dropped after its last chunk, or when nobody fetches it any more.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::timeout;
+
+use crate::http::NodeError;
+
+/// Bytes in one answer: what may wait on a connection, so other answers are not delayed for long.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// The most archives at a time. Chosen: a backup job on each of seven servers, and an operator.
+const ARCHIVES_MAX: usize = 8;
+
+/// How long an archive waits for the request for its next chunk. Chosen: enough for 17 KiB/s.
+const IDLE_MAX: Duration = Duration::from_mins(1);
+
+type Chunks = mpsc::Receiver<Result<Bytes, NodeError>>;
+
+/// The downloads in progress.
+#[derive(Debug)]
+pub(crate) struct Snapshots {
+    slots: Arc<Semaphore>,
+    downloads: Mutex<BTreeMap<u64, Chunks>>,
+}
+
+impl Default for Snapshots {
+    fn default() -> Self {
+        Self {
+            slots: Arc::new(Semaphore::new(ARCHIVES_MAX)),
+            downloads: Mutex::default(),
+        }
+    }
+}
+
+impl Snapshots {
+    /// Starts to pack an archive, and returns its id at once: packing a large state takes longer
+    /// than a request is held.
+    pub(crate) fn offer(
+        self: &Arc<Self>,
+        pack: impl FnOnce() -> std::io::Result<Vec<u8>> + Send + 'static,
+    ) -> Result<u64, NodeError> {
+        let slot = Arc::clone(&self.slots)
+            .try_acquire_owned()
+            .map_err(|_none| {
+                NodeError::Failed(format!(
+                    "{ARCHIVES_MAX} snapshots are being saved; try again later"
+                ))
+            })?;
+        let (id, (sender, receiver)) = (rand::random(), mpsc::channel(1));
+        self.lock().insert(id, receiver);
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let packed = async { tokio::task::spawn_blocking(pack).await? }.await;
+            let packed = packed.map_err(|error| NodeError::Failed(error.to_string()));
+            hand_out(packed.map(Bytes::from), sender, slot).await;
+            this.lock().remove(&id);
+        });
+        Ok(id)
+    }
+
+    /// The next chunk of an archive; an empty one at its end.
+    pub(crate) async fn next(&self, id: u64) -> Result<Bytes, NodeError> {
+        let gone = || NodeError::Failed("the server has dropped the snapshot; save again".into());
+        let mut chunks = self.lock().remove(&id).ok_or_else(gone)?;
+        let chunk = chunks.recv().await.ok_or_else(gone)??;
+        if !chunk.is_empty() {
+            self.lock().insert(id, chunks);
+        }
+        Ok(chunk)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Chunks>> {
+        self.downloads
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Sends chunks, and empty ones after the end, until the receiver is gone or idle.
+async fn hand_out(
+    mut archive: Result<Bytes, NodeError>,
+    sender: mpsc::Sender<Result<Bytes, NodeError>>,
+    _slot: OwnedSemaphorePermit,
+) {
+    while let Ok(Ok(place)) = timeout(IDLE_MAX, sender.reserve()).await {
+        place.send(match &mut archive {
+            Ok(rest) => Ok(rest.split_to(CHUNK_BYTES.min(rest.len()))),
+            Err(error) => Err(error.clone()),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn abandoned_downloads_are_limited_and_expire() {
+        let snapshots = Arc::new(Snapshots::default());
+        let offer = || snapshots.offer(|| Ok(vec![7; CHUNK_BYTES + 1]));
+        let ids: Vec<u64> = (0..ARCHIVES_MAX).map(|_| offer().unwrap()).collect();
+        offer().unwrap_err();
+        tokio::time::sleep(IDLE_MAX * 2).await;
+        snapshots.next(ids[0]).await.unwrap_err();
+        let id = offer().unwrap();
+        for len in [CHUNK_BYTES, 1, 0] {
+            assert_eq!(snapshots.next(id).await.unwrap().len(), len);
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! `snapshot inspect`: what a snapshot holds, without an agent. It never shows values.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::Serialize;
+use serde_json::json;
+
+use crate::cli::table::columns;
+use crate::cli::{Failure, World};
+use crate::http::Archive;
+use crate::state::{Answer, ChecksOf, Query, SessionsOf, State};
+
+/// Verify a snapshot, and show how many entries of each type it has
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate snapshot inspect -kvdetails backup.snap")]
+pub(in crate::cli) struct Inspect {
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Output format
+    #[arg(long, value_name = "FORMAT", default_value = "pretty", value_parser = ["pretty", "json"])]
+    format: String,
+
+    /// Also show the space that keys take, by prefix
+    #[arg(long)]
+    kvdetails: bool,
+
+    /// Number of path segments in those prefixes [default: 2]
+    #[arg(long, value_name = "N")]
+    kvdepth: Option<usize>,
+
+    /// Only count keys with this prefix in the details
+    #[arg(long, value_name = "PREFIX")]
+    kvfilter: Option<String>,
+}
+
+/// Number and encoded bytes of entries, by name.
+#[derive(Debug, Default)]
+struct Tally(BTreeMap<String, (usize, usize)>);
+
+impl Inspect {
+    pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
+        let packed = super::read(super::only(&self.files)?)?;
+        let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
+        let archive = Archive::unpack(packed.as_slice()).map_err(invalid)?;
+        let state = archive.state().map_err(invalid)?;
+        let (meta, types, keys) = (archive.meta, by_type(&state), self.by_prefix(&state));
+        if self.format == "json" {
+            let shown = json!({
+                "Meta": meta, "Stats": types.json(), "TotalSize": types.total(),
+                "StatsKV": keys.as_ref().map(Tally::json),
+                "TotalSizeKV": keys.as_ref().map_or(0, Tally::total),
+            });
+            world.out.line(format!("{shown:#}"));
+            return Ok(());
+        }
+        let head = [
+            ("ID", meta.id),
+            ("Size", meta.size.to_string()),
+            ("Index", meta.index.to_string()),
+            ("Term", meta.term.to_string()),
+            ("Version", meta.version.to_string()),
+        ];
+        let mut tables = vec![
+            columns(&head.map(|(name, value)| vec![name.to_owned(), value])),
+            types.table("Type"),
+        ];
+        tables.extend(keys.map(|keys| keys.table("Key Name")));
+        let tables = tables.iter().map(|lines| format!(" {}", lines.join("\n ")));
+        world.out.line(tables.collect::<Vec<_>>().join("\n\n"));
+        Ok(())
+    }
+
+    fn by_prefix(&self, state: &State) -> Option<Tally> {
+        if !self.kvdetails && self.kvdepth.is_none() && self.kvfilter.is_none() {
+            return None;
+        }
+        let prefix = self.kvfilter.clone().unwrap_or_default();
+        let (_, Answer::Entries(entries)) = state.query(&Query::KvList { prefix }) else {
+            return None;
+        };
+        let mut tally = Tally::default();
+        for entry in &entries {
+            let segments = entry.key.split('/').take(self.kvdepth.unwrap_or(2));
+            tally.add(&segments.collect::<Vec<_>>().join("/"), [entry]);
+        }
+        Some(tally)
+    }
+}
+
+/// The types have Consul's names: `Register` counts nodes, services and checks.
+fn by_type(state: &State) -> Tally {
+    let mut tally = Tally::default();
+    let prefix = String::new();
+    for query in [
+        Query::KvList { prefix },
+        Query::Nodes,
+        Query::Instances { service: None },
+        Query::Checks(ChecksOf::State(None)),
+        Query::Sessions(SessionsOf::All),
+        Query::Coordinates { node: None },
+        Query::Autopilot,
+    ] {
+        match state.query(&query).1 {
+            Answer::Entries(all) => tally.add("KVS", all),
+            Answer::Nodes(all) => tally.add("Register", all),
+            Answer::Instances(all) => tally.add("Register", all.iter().map(|it| &it.service)),
+            Answer::Checks(all) => tally.add("Register", all.iter().map(|it| &it.check)),
+            Answer::Sessions(all) => tally.add("Session", all),
+            Answer::Coordinates(all) => tally.add("CoordinateBatchUpdate", all),
+            Answer::Autopilot(settings) => tally.add("Autopilot", settings),
+            _ => {}
+        }
+    }
+    tally
+}
+
+impl Tally {
+    fn add(&mut self, name: &str, entries: impl IntoIterator<Item = impl Serialize>) {
+        for entry in entries {
+            let (count, bytes) = self.0.entry(name.to_owned()).or_default();
+            *count += 1;
+            *bytes += postcard::to_allocvec(&entry).map_or(0, |encoded| encoded.len());
+        }
+    }
+
+    fn total(&self) -> usize {
+        self.0.values().map(|(_, bytes)| bytes).sum()
+    }
+
+    fn largest_first(&self) -> impl Iterator<Item = (&String, &(usize, usize))> {
+        let mut rows: Vec<_> = self.0.iter().collect();
+        rows.sort_by_key(|(_, (_, bytes))| std::cmp::Reverse(*bytes));
+        rows.into_iter()
+    }
+
+    fn json(&self) -> serde_json::Value {
+        self.largest_first()
+            .map(|(name, (count, bytes))| json!({"Name": name, "Sum": bytes, "Count": count}))
+            .collect()
+    }
+
+    fn table(&self, title: &str) -> Vec<String> {
+        let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
+        let mut rows = vec![row([title, "Count", "Size"]), row(["----"; 3])];
+        for (name, (count, bytes)) in self.largest_first() {
+            rows.push(row([name, &count.to_string(), &size(*bytes)]));
+        }
+        rows.extend([row(["----"; 3]), row(["Total", "", &size(self.total())])]);
+        columns(&rows)
+    }
+}
+
+/// Bytes with a unit, such as `1.7KB`.
+fn size(bytes: usize) -> String {
+    let (unit, name) = match bytes {
+        0..0x400 => return format!("{bytes}B"),
+        0x400..0x10_0000 => (0x400, "KB"),
+        _ => (0x10_0000, "MB"),
+    };
+    format!("{}.{}{name}", bytes / unit, bytes % unit * 10 / unit)
+}

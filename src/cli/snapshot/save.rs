@@ -1,0 +1,110 @@
+//! `snapshot save`. An existing file is replaced only by a complete and verified snapshot.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::{Failure, World};
+use crate::http::{Archive, Client, ClientError};
+
+/// Save keys, nodes, services, checks and sessions to a file
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate snapshot save backup.snap")]
+pub(in crate::cli) struct Save {
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Facts about the agent to add to the file's name, separated by commas
+    #[arg(
+        long,
+        value_name = "LIST",
+        value_delimiter = ',',
+        value_parser = ["version", "dc", "node", "status"]
+    )]
+    append_filename: Vec<String>,
+
+    #[command(flatten)]
+    read: ReadOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+impl Save {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let given = super::only(&self.files)?;
+        let client = self.agent.client(&world.env)?;
+        let path = self.path(&client, given).await;
+        let path = path.map_err(|error| Failure::new(format!("Error saving snapshot: {error}")))?;
+        let unverified = path.with_added_extension(format!("{}.unverified", std::process::id()));
+        let saved = tokio::select! {
+            saved = self.download(&client, &unverified, &path) => saved,
+            Ok(()) = tokio::signal::ctrl_c() => Err(io::ErrorKind::Interrupted.into()),
+        };
+        let index = saved.map_err(|error| {
+            // It may not have been created.
+            drop(fs::remove_file(&unverified));
+            Failure::new(format!(
+                "Error saving snapshot: {}: {error}",
+                path.display()
+            ))
+        })?;
+        let line = format!("Saved and verified snapshot to index {index}");
+        world.out.line(line);
+        Ok(())
+    }
+
+    /// Returns the index of the snapshot.
+    async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
+        // The rename would replace a device such as /dev/stdout.
+        if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
+            return Err(io::Error::other("not a regular file"));
+        }
+        // Values may be secrets.
+        let mut options = File::options();
+        let mut file = options
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(unverified)?;
+        let body = client
+            .stream("/v1/snapshot", &self.read.params(), None)
+            .await;
+        let mut body = body.map_err(io::Error::other)?;
+        while let Some(chunk) = body.next().await.map_err(io::Error::other)? {
+            file.write_all(&chunk)?;
+        }
+        file.sync_all()?;
+        let archive = Archive::unpack(File::open(unverified)?)?;
+        fs::rename(unverified, path)?;
+        File::open(path.with_file_name("."))?.sync_all()?;
+        Ok(archive.meta.index)
+    }
+
+    /// The path with the facts of `-append-filename` before its extension.
+    async fn path(&self, client: &Client, given: &Path) -> Result<PathBuf, ClientError> {
+        if self.append_filename.is_empty() {
+            return Ok(given.to_owned());
+        }
+        let own: Value = client.get("/v1/agent/self", "", &[]).await?.json()?;
+        let text = |at| own.pointer(at).and_then(Value::as_str).unwrap_or_default();
+        let is_leader = text("/Stats/consul/leader") == "true";
+        let mut name = given.file_stem().unwrap_or_default().to_owned();
+        for (fact, value) in [
+            ("version", text("/Config/Version")),
+            ("dc", text("/Config/Datacenter")),
+            ("node", text("/Config/NodeName")),
+            ("status", if is_leader { "leader" } else { "follower" }),
+        ] {
+            if self.append_filename.iter().any(|wanted| wanted == fact) {
+                name.push(format!("-{}", value.replace('/', "_")));
+            }
+        }
+        let extension = given.extension().unwrap_or_default();
+        Ok(given.with_file_name(name).with_added_extension(extension))
+    }
+}

@@ -1,0 +1,47 @@
+//! Requests whose answer is too long for memory or has no end, or that take minutes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::{Method, Response, StatusCode};
+
+use super::{Client, ClientError, innermost, read};
+
+/// A request can only replace the client's time limit, not remove it.
+const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
+
+/// The body of an answer with status 200, as it arrives.
+#[derive(Debug)]
+pub(crate) struct Download(Response);
+
+impl Download {
+    /// The next bytes; `None` at the end.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, String> {
+        let chunk = self.0.chunk().await;
+        chunk.map_err(|error| innermost(&error, None))
+    }
+}
+
+impl Client {
+    /// Sends a request without a time limit: PUT if there is an upload, otherwise GET.
+    pub(crate) async fn stream(
+        &self,
+        endpoint: &str,
+        params: &[(&str, &str)],
+        upload: Option<Bytes>,
+    ) -> Result<Download, ClientError> {
+        let url = self.url(endpoint, "", params)?;
+        let method = upload.as_ref().map_or(Method::GET, |_| Method::PUT);
+        let body = upload.unwrap_or_default();
+        let answer = self.begin(method, url, body, TEN_YEARS).await?;
+        let status = answer.status();
+        if status == StatusCode::OK {
+            return Ok(Download(answer));
+        }
+        let body = read(answer).await.unwrap_or_else(Bytes::from);
+        Err(ClientError::Status {
+            status: status.as_u16(),
+            body: String::from_utf8_lossy(&body).trim_end().to_owned(),
+        })
+    }
+}

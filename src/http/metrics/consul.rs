@@ -1,0 +1,63 @@
+//! The gauges that dashboards and alerts for Consul use, under Consul's names without the prefix.
+
+use super::Gauge;
+use crate::http::node::{Node, Own};
+use crate::types::{CONSUL_VERSION, MemberStatus};
+
+/// The name of a gauge, and the group and key of `info` with its value.
+const FROM_INFO: &[(&str, &str, &str)] = &[
+    (
+        "autopilot.failure_tolerance",
+        "autopilot",
+        "failure_tolerance",
+    ),
+    ("autopilot.healthy", "autopilot", "healthy"),
+    ("memberlist.health.score", "serf_lan", "health_score"),
+    ("raft.applied_index", "raft", "applied_index"),
+    ("raft.last_index", "raft", "last_log_index"),
+    ("runtime.num_goroutines", "runtime", "goroutines"),
+    ("server.isLeader", "consul", "leader"),
+];
+
+/// The gauges for which this agent has values.
+pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
+    let datacenter = own.says.datacenter.as_str();
+    let from_info = FROM_INFO.iter().filter_map(|(name, group, key)| {
+        let value = match own.stats.get(*group)?.get(*key)?.as_str() {
+            "true" => 1.0,
+            "false" => 0.0,
+            number => number.parse().ok()?,
+        };
+        let help = format!("The value {key} of the group {group} of `quorate info`");
+        Some(Gauge::new(name, value, &help))
+    });
+    let mut all: Vec<Gauge> = from_info.collect();
+    for (kind, count) in node.state_counts() {
+        let count = u32::try_from(count).map_or(f64::INFINITY, f64::from);
+        let gauge = Gauge::new(&format!("state.{kind}"), count, "Entries in the state");
+        all.push(gauge.with("datacenter", datacenter));
+    }
+    let members = node.members();
+    for (name, is_server) in [("members.clients", false), ("members.servers", true)] {
+        let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
+        let of_role = alive.filter(|it| it.says.server().is_some() == is_server);
+        let count = of_role.fold(0.0, |count, _| count + 1.0);
+        all.push(Gauge::new(name, count, "Members that are alive").with("datacenter", datacenter));
+    }
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    for (name, key, help) in [
+        (
+            "runtime.alloc_bytes",
+            "RssAnon:",
+            "Resident heap and stacks",
+        ),
+        ("runtime.sys_bytes", "VmRSS:", "All resident memory"),
+    ] {
+        let text = status.lines().find_map(|line| line.strip_prefix(key));
+        let kib = text.and_then(|text| text.split_whitespace().next()?.parse::<f64>().ok());
+        all.extend(kib.map(|kib| Gauge::new(name, kib * 1_024.0, help)));
+    }
+    let version = Gauge::new("version", 1.0, "The version of Consul whose API is served");
+    all.push(version.with("version", CONSUL_VERSION));
+    all
+}

@@ -1,0 +1,143 @@
+//! The agent's metrics: its own, which begin with `quorate`, and those with Consul's names.
+//!
+//! Gauges are read at each request. Counters and timers are recorded by `telemetry`.
+
+mod consul;
+mod formats;
+
+use std::collections::BTreeMap;
+
+use super::node::{Node, Stats};
+use crate::telemetry::series::{self, Series, Values};
+use crate::types::Reason;
+use crate::why::Report;
+
+/// The groups of `info` whose numbers are metrics.
+const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
+
+/// The current values of all metrics that the settings allow.
+#[derive(Debug)]
+pub(crate) struct Metrics {
+    gauges: Vec<Gauge>,
+    recorded: Vec<Recorded>,
+}
+
+#[derive(Debug)]
+struct Gauge {
+    name: String,
+    /// The name with the machine's host name in it, if the settings ask for that.
+    with_host: Option<String>,
+    value: f64,
+    labels: BTreeMap<&'static str, String>,
+    help: String,
+}
+
+/// A counter or timer.
+#[derive(Debug)]
+struct Recorded {
+    name: String,
+    series: &'static Series,
+    values: Values,
+}
+
+impl Metrics {
+    /// Reads the metrics of an agent.
+    pub(crate) fn of(node: &dyn Node) -> Self {
+        let (config, own) = (node.telemetry(), node.own());
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
+        let host = host.filter(|_| !config.disable_hostname);
+        let mut gauges = own_gauges(&node.why(), &own.stats);
+        gauges.extend(consul::gauges(node, &own).into_iter().map(|gauge| {
+            let with_host = |host: &str| config.name(&format!("{}.{}", host.trim(), gauge.name));
+            Gauge {
+                with_host: host.as_deref().map(with_host),
+                name: config.name(&gauge.name),
+                ..gauge
+            }
+        }));
+        gauges.retain(|gauge| config.allows(&gauge.name));
+        let recorded = series::ALL.iter().map(|series| Recorded {
+            name: config.name(series.name),
+            series,
+            values: series.read(),
+        });
+        let recorded = recorded.filter(|it| config.allows(&it.name)).collect();
+        Self { gauges, recorded }
+    }
+}
+
+impl Gauge {
+    fn new(name: &str, value: f64, help: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            with_host: None,
+            value,
+            labels: BTreeMap::new(),
+            help: help.to_owned(),
+        }
+    }
+
+    fn with(mut self, label: &'static str, text: &str) -> Self {
+        self.labels.insert(label, text.to_owned());
+        self
+    }
+
+    /// The name for receivers that do not know by themselves which machine a value is from.
+    fn host_name(&self) -> &str {
+        self.with_host.as_deref().unwrap_or(&self.name)
+    }
+}
+
+/// Own gauges. Each reason code has its own metric, which is 1 for the current code and 0 for all
+/// others, so that an alert can use a code that has never occurred.
+fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
+    let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
+    let mut all: Vec<Gauge> = Reason::ALL
+        .iter()
+        .map(|reason| Gauge {
+            labels: [("code", reason.code().to_owned())].into(),
+            ..gauge(
+                "why",
+                flag(*reason == report.said.reason),
+                "1 for the reason code that holds",
+            )
+        })
+        .collect();
+    let held = report.held.as_secs_f64();
+    all.push(gauge(
+        "why_seconds",
+        held,
+        "Seconds that the reason code has held",
+    ));
+    all.push(gauge(
+        "live",
+        flag(report.is_live),
+        "1 if the deciding loop turns",
+    ));
+    all.push(gauge(
+        "ready",
+        flag(report.is_ready()),
+        "1 if the agent serves requests",
+    ));
+    all.push(gauge(
+        "formed",
+        flag(report.is_formed),
+        "1 if the agent is in a cluster",
+    ));
+    for (group, values) in stats
+        .iter()
+        .filter(|(group, _)| GROUPS.contains(&group.as_str()))
+    {
+        for (name, text) in values {
+            if let Ok(value) = text.parse() {
+                let about = format!("The value {name} of the group {group} of `quorate info`");
+                all.push(gauge(&format!("{group}.{name}"), value, &about));
+            }
+        }
+    }
+    all
+}
+
+fn gauge(name: &str, value: f64, help: &str) -> Gauge {
+    Gauge::new(&format!("quorate.{name}"), value, help)
+}

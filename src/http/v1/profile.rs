@@ -1,0 +1,160 @@
+//! `/debug/pprof/`: where the process spends processor time and memory, for `go tool pprof`.
+//!
+//! The values are the kernel's accounts by thread and by memory mapping. There are no call stacks:
+//! sampling them takes a signal handler and an allocator with unsafe code.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::{fs, io};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+
+use crate::http::ask::Ask;
+use crate::http::endpoint::Behind;
+use crate::http::reply::{Refusal, Reply};
+
+/// The longest profile of processor time: the longest wait of a blocking query.
+const SECONDS_MAX: u64 = 600;
+
+/// Names with their values. Readers add up the values of equal names.
+type Samples = Vec<(String, u64)>;
+
+/// Serves the profile that the path names.
+pub(in crate::http) fn serve(
+    behind: Behind,
+    ask: Ask,
+) -> BoxFuture<'static, Result<Reply, Refusal>> {
+    async move {
+        if !behind.node.http().enable_debug {
+            return Err(Refusal::not_found("Profiles need enable_debug = true"));
+        }
+        let unreadable = |error| Refusal::failed(format!("cannot read /proc/self: {error}"));
+        let profile = match ask.rest.as_str() {
+            "profile" => {
+                let seconds = ask.params.number("seconds")?.unwrap_or(30);
+                if seconds > SECONDS_MAX {
+                    return Err(Refusal::bad(format!("seconds is at most {SECONDS_MAX}")));
+                }
+                let before = threads().map_err(unreadable)?;
+                behind
+                    .hold(tokio::time::sleep(Duration::from_secs(seconds)))
+                    .await?;
+                let after = threads().map_err(unreadable)?;
+                let used = after.into_iter().map(|(id, (name, nanos))| {
+                    (
+                        name,
+                        nanos.saturating_sub(before.get(&id).map_or(0, |it| it.1)),
+                    )
+                });
+                encode("cpu", "nanoseconds", &used.collect())
+            }
+            "heap" => {
+                let smaps = tokio::fs::read_to_string("/proc/self/smaps").await;
+                encode("resident", "bytes", &resident(&smaps.map_err(unreadable)?))
+            }
+            "goroutine" => {
+                let threads = threads().map_err(unreadable)?.into_values();
+                let mut all: Samples = threads.map(|(name, _)| (name, 1)).collect();
+                let tasks = tokio::runtime::Handle::current()
+                    .metrics()
+                    .num_alive_tasks();
+                all.push((
+                    "async tasks".to_owned(),
+                    tasks.try_into().unwrap_or(u64::MAX),
+                ));
+                encode("running", "count", &all)
+            }
+            _ => {
+                return Err(Refusal::not_found(
+                    "Unknown profile; use profile, heap or goroutine",
+                ));
+            }
+        };
+        Ok(Reply::stream("application/octet-stream", profile.into()))
+    }
+    .boxed()
+}
+
+/// The name of each thread, and the nanoseconds that it has run, by its id.
+fn threads() -> io::Result<BTreeMap<std::ffi::OsString, (String, u64)>> {
+    let threads = fs::read_dir("/proc/self/task")?
+        .flatten()
+        .filter_map(|task| {
+            // The thread may have ended in the meantime.
+            let stat = fs::read_to_string(task.path().join("stat")).ok()?;
+            let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
+            // User and system time, in hundredths of a second: see proc_pid_stat(5).
+            let times = fields.split(' ').skip(11).take(2);
+            let ticks: u64 = times.filter_map(|text| text.parse::<u64>().ok()).sum();
+            Some((
+                task.file_name(),
+                (format!("thread {name}"), ticks * 10_000_000),
+            ))
+        });
+    Ok(threads.collect())
+}
+
+/// The resident bytes of each mapping in `smaps`.
+fn resident(smaps: &str) -> Samples {
+    let (mut samples, mut mapping) = (Samples::new(), "");
+    for line in smaps.lines() {
+        let mut words = line.split_whitespace();
+        match words.next() {
+            Some("Rss:") => {
+                let kib = words.next().and_then(|text| text.parse::<u64>().ok());
+                samples.extend(kib.map(|kib| (mapping.to_owned(), kib * 1_024)));
+            }
+            Some(first) if !first.ends_with(':') => mapping = words.nth(4).unwrap_or("[anonymous]"),
+            _ => {}
+        }
+    }
+    samples
+}
+
+/// Writes the message `Profile` of pprof's `profile.proto`, with one frame for each sample.
+fn encode(kind: &str, unit: &str, samples: &Samples) -> Vec<u8> {
+    const SAMPLE_TYPE: u8 = 1;
+    const SAMPLE: u8 = 2;
+    const LOCATION: u8 = 4;
+    const LINE: u8 = 4;
+    const FUNCTION: u8 = 5;
+    const STRING: u8 = 6;
+    let two = |first, second| [number(1, first), number(2, second)].concat();
+    let mut profile = nested(SAMPLE_TYPE, &two(1, 2));
+    for text in ["", kind, unit] {
+        profile.extend(nested(STRING, text.as_bytes()));
+    }
+    // A name's place in the table of strings is also the id of its function and its location.
+    for (id, (name, value)) in (3..).zip(samples) {
+        let location = [number(1, id), nested(LINE, &number(1, id))].concat();
+        profile.extend(nested(STRING, name.as_bytes()));
+        profile.extend(nested(FUNCTION, &two(id, id)));
+        profile.extend(nested(LOCATION, &location));
+        profile.extend(nested(SAMPLE, &two(id, *value)));
+    }
+    profile
+}
+
+/// A protobuf field with a number. postcard encodes numbers and lengths as protobuf does.
+fn number(field: u8, value: u64) -> Vec<u8> {
+    postcard::to_allocvec(&(field << 3, value)).unwrap_or_default()
+}
+
+/// A protobuf field with a text or a message.
+fn nested(field: u8, content: &[u8]) -> Vec<u8> {
+    postcard::to_allocvec(&((field << 3) | 2, content)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resident_memory_is_attributed_to_its_mapping() {
+        let smaps =
+            "1-2 r-xp 0 08:01 7  /bin/q\nSize: 9 kB\nRss: 2 kB\n3-4 rw-p 0 00:00 0\nRss: 1 kB";
+        let expected = [("/bin/q".into(), 2_048), ("[anonymous]".into(), 1_024)];
+        assert_eq!(resident(smaps), expected);
+    }
+}

@@ -1,0 +1,113 @@
+//! `/v1/snapshot`: saves the state of the cluster, and restores it.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::Method;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt};
+use tokio::time::timeout;
+use tracing::info;
+
+use super::catalog::write;
+use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
+use crate::http::ask::Ask;
+use crate::http::endpoint::Behind;
+use crate::http::node::Found;
+use crate::http::reply::{Refusal, Reply};
+use crate::state::{Answer, Command, RestoreStep};
+
+/// Bytes in one log entry: the default limit of a value, which delays no heartbeat.
+const CHUNK_BYTES: usize = 512 * 1024;
+
+/// How long an upload may make no progress: the time that other bodies have in all.
+const STALL_MAX: Duration = Duration::from_secs(30);
+
+/// GET saves, PUT restores.
+pub(in crate::http) fn serve(
+    behind: Behind,
+    ask: Ask,
+) -> BoxFuture<'static, Result<Reply, Refusal>> {
+    if ask.method == Method::PUT {
+        restore(behind, ask).boxed()
+    } else {
+        save(behind, ask).boxed()
+    }
+}
+
+async fn save(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
+    let consistency = ask.params.consistency()?;
+    let (saved, chunks) = behind.node.save_snapshot(consistency).await?;
+    let found = Found {
+        answer: Answer::Keys(Vec::new()),
+        index: saved.index,
+        known_leader: saved.known_leader,
+        last_contact_ms: saved.last_contact_ms,
+    };
+    let reply = Reply::stream("application/x-gzip", Body::from_stream(chunks));
+    Ok(reply.with_freshness(&found, consistency))
+}
+
+async fn restore(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
+    // An archive is held in memory, so there is one at a time.
+    let turn = Arc::clone(&behind.restoring).lock_owned().await;
+    let packed = receive(ask.into_body()).await?;
+    // In a task, so that a client that disconnects leaves no partial upload on the servers.
+    let restoring = tokio::spawn(async move {
+        let _turn = turn;
+        let archive = verify(packed).await;
+        let archive = archive
+            .map_err(|error| Refusal::failed(format!("failed to read snapshot file: {error}")))?;
+        replicate(&behind, archive.export.into()).await?;
+        info!(target: "agent", index = archive.meta.index, "restored snapshot");
+        Ok(Reply::empty())
+    });
+    let ended = restoring.await;
+    ended.map_err(|error| Refusal::failed(format!("the restore was interrupted: {error}")))?
+}
+
+async fn receive(body: Body) -> Result<Vec<u8>, Refusal> {
+    let (mut chunks, mut packed) = (body.into_data_stream(), Vec::new());
+    let stalled = |_elapsed| Refusal::slow();
+    while let Some(chunk) = timeout(STALL_MAX, chunks.next()).await.map_err(stalled)? {
+        let chunk =
+            chunk.map_err(|error| Refusal::bad(format!("Request body ends early: {error}")))?;
+        if packed.len() + chunk.len() > ARCHIVE_BYTES_MAX {
+            let text = format!("Snapshot too large, max size: {ARCHIVE_BYTES_MAX} bytes");
+            return Err(Refusal::too_many(text));
+        }
+        packed.extend_from_slice(&chunk);
+    }
+    Ok(packed)
+}
+
+/// Reads the whole archive, so that a damaged one never reaches the log.
+async fn verify(packed: Vec<u8>) -> io::Result<Archive> {
+    let reading = tokio::task::spawn_blocking(move || {
+        let archive = Archive::unpack(io::Cursor::new(packed))?;
+        archive.state().map(|_valid| archive)
+    });
+    reading.await?
+}
+
+async fn replicate(behind: &Behind, mut export: Bytes) -> Result<(), Refusal> {
+    let id = rand::random();
+    let step = |step| write(behind, Command::Restore { id, step });
+    step(RestoreStep::Begin).await?;
+    while !export.is_empty() {
+        let chunk = export.split_to(CHUNK_BYTES.min(export.len()));
+        if let Err(refusal) = step(RestoreStep::Chunk(chunk)).await {
+            // If this fails too, the next restore discards the upload.
+            drop(step(RestoreStep::Abort).await);
+            return Err(refusal.within("nothing was restored"));
+        }
+    }
+    step(RestoreStep::Commit).await?;
+    if let Some(services) = behind.node.services() {
+        services.look_again();
+    }
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! `/v1/agent/metrics` and `/v1/agent/monitor`: what the agent measures and logs.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::header::ACCEPT;
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, Stream, StreamExt, stream};
+
+use crate::http::ask::Ask;
+use crate::http::endpoint::Behind;
+use crate::http::metrics::Metrics;
+use crate::http::reply::{Refusal, Reply};
+use crate::telemetry::series::until_next_interval;
+use crate::telemetry::{Format, Monitor};
+
+type Served = BoxFuture<'static, Result<Reply, Refusal>>;
+
+/// The metrics as JSON, or as text for `?format=prometheus` and for Prometheus' own `Accept`.
+pub(in crate::http) fn metrics(behind: Behind, ask: Ask) -> Served {
+    async move {
+        let metrics = Metrics::of(&*behind.node);
+        let accept = ask.headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+        let is_scraper = accept.is_some_and(|types| {
+            types.contains("application/openmetrics-text") || types.contains("version=0.0.4")
+        });
+        if is_scraper || ask.params.value("format") == Some("prometheus") {
+            return Ok(Reply::prometheus(metrics.prometheus()));
+        }
+        Reply::json(&ask.params, &metrics.json(behind.node.now_ms()))
+    }
+    .boxed()
+}
+
+/// One line of JSON now, and one after each interval.
+pub(in crate::http) fn metrics_stream(behind: Behind, _ask: Ask) -> Served {
+    async move {
+        let start = (behind.clone().node, Duration::ZERO);
+        let lines = stream::unfold(start, |(node, pause)| async move {
+            tokio::time::sleep(pause).await;
+            let line = format!("{}\n", Metrics::of(&*node).json(node.now_ms()));
+            Some((line, (node, until_next_interval())))
+        });
+        Ok(Reply::stream("application/json", endless(behind, lines)))
+    }
+    .boxed()
+}
+
+/// The log from now on, at `?loglevel`, and as JSON with `?logjson`.
+pub(in crate::http) fn monitor(behind: Behind, ask: Ask) -> Served {
+    async move {
+        let level = ask.params.filled("loglevel").unwrap_or("info");
+        let unknown = |_error| Refusal::bad(format!("Unknown log level: {level}"));
+        let format = if ask.params.has("logjson") {
+            Format::Json
+        } else {
+            Format::Text
+        };
+        let monitor = Monitor::open(level.parse().map_err(unknown)?, format)
+            .map_err(|error| Refusal::failed(format!("cannot follow the log: {error}")))?;
+        let lines = stream::unfold(monitor, |mut monitor| async move {
+            Some((monitor.next().await?, monitor))
+        });
+        Ok(Reply::stream("text/plain", endless(behind, lines)))
+    }
+    .boxed()
+}
+
+/// A body that ends when the agent stops, so that the stop does not wait for its reader.
+fn endless(behind: Behind, lines: impl Stream<Item = String> + Send + 'static) -> Body {
+    let stopped = async move { behind.hold(std::future::pending::<()>()).await };
+    Body::from_stream(lines.take_until(stopped).map(Ok::<_, Infallible>))
+}

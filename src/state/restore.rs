@@ -1,0 +1,263 @@
+//! Exports the state for a backup, and replaces it with such an export.
+//!
+//! An export is larger than a log entry may be. So it is written to the log in chunks, which no
+//! query sees, and one last entry replaces the state.
+//!
+//! An export may come from a cluster whose log was longer. Clients compare indexes, so from then on
+//! the state adds a constant to every raft index, and no index ever goes back.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{Answer, Applied, Autopilot, Changes, Query, SessionsOf, State, Tables};
+
+/// The beginning of an export. The digit is the version of the format.
+const MAGIC: &[u8] = b"QRSTATE1";
+
+/// The largest export in bytes: the limit of a snapshot that raft sends to a new server.
+pub(crate) const EXPORT_BYTES_MAX: usize = 1 << 30;
+
+/// The highest index in an export. It leaves room for all later writes.
+const INDEX_MAX: u64 = u64::MAX / 4;
+
+/// One log entry of a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreStep {
+    /// Starts an upload, and discards an unfinished one.
+    Begin,
+    /// The next bytes of the export.
+    Chunk(Bytes),
+    /// Replaces the state with the upload.
+    Commit,
+    /// Discards the upload.
+    Abort,
+}
+
+/// Why a state cannot be exported or imported.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ExportError {
+    #[error(
+        "it was saved by Consul or by a newer version of Quorate; move keys from Consul with `kv \
+         export` and `kv import`"
+    )]
+    Foreign,
+    #[error("its state is invalid: {0}")]
+    Invalid(String),
+}
+
+/// What the state remembers about restores.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Restores {
+    upload: Option<Arc<Upload>>,
+    /// Added to every raft index.
+    offset: u64,
+    /// The index of the last restore; 0 if there was none.
+    index: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Upload {
+    id: u64,
+    chunks: Vec<Bytes>,
+}
+
+impl State {
+    /// The state as bytes. Removed servers belong to one cluster and are left out.
+    pub(crate) fn export(&self) -> Result<Vec<u8>, ExportError> {
+        let mut tables = self.tables.clone();
+        tables.restores.upload = None;
+        postcard::to_extend(&(self, &self.autopilot, &tables), MAGIC.to_vec())
+            .map_err(|error| ExportError::Invalid(error.to_string()))
+    }
+
+    /// Reads what [`Self::export`] wrote.
+    pub(crate) fn import(bytes: &[u8]) -> Result<Self, ExportError> {
+        let body = bytes.strip_prefix(MAGIC).ok_or(ExportError::Foreign)?;
+        let (state, autopilot, tables): (Self, Autopilot, Tables) =
+            postcard::from_bytes(body).map_err(|error| ExportError::Invalid(error.to_string()))?;
+        let state = state.with_autopilot(autopilot).with_tables(tables);
+        if state.last_index() > INDEX_MAX {
+            return Err(ExportError::Invalid("an index is too high".to_owned()));
+        }
+        Ok(state)
+    }
+
+    /// The index of the last change of anything in an export.
+    pub(crate) fn last_index(&self) -> u64 {
+        let tables = [
+            Query::Instances { service: None },
+            Query::Sessions(SessionsOf::All),
+            Query::Coordinates { node: None },
+            Query::Autopilot,
+        ];
+        let indexes = tables.iter().map(|query| self.index_of(query));
+        indexes.fold(self.kv.index(), u64::max)
+    }
+
+    /// The index that clients see for a change at this raft index.
+    pub(super) const fn shifted(&self, raft_index: u64) -> u64 {
+        raft_index.saturating_add(self.tables.restores.offset)
+    }
+
+    /// The lowest index of an answer: a restore may have changed any of them. An existing key is
+    /// the exception, because clients use the index of its answer for `cas`.
+    pub(super) fn index_floor(&self, query: &Query) -> u64 {
+        match (self.tables.restores.index, query) {
+            (0, _) => 1,
+            (_, Query::KvGet { key } | Query::Key { key }) if self.kv.get(key).is_some() => 1,
+            (index, _) => index,
+        }
+    }
+
+    /// Applies one step of the restore with this id.
+    pub(super) fn restore(
+        &mut self,
+        index: u64,
+        id: u64,
+        step: &RestoreStep,
+        changes: &mut Changes,
+    ) -> Applied {
+        let slot = &mut self.tables.restores.upload;
+        match (step, slot.take_if(|upload| upload.id == id)) {
+            (RestoreStep::Begin, _) => {
+                let chunks = Vec::new();
+                *slot = Some(Arc::new(Upload { id, chunks }));
+            }
+            (RestoreStep::Abort, _) => {}
+            (_, None) => return Applied::Refused("another restore was started".to_owned()),
+            (RestoreStep::Chunk(chunk), Some(mut upload)) => {
+                Arc::make_mut(&mut upload).chunks.push(chunk.clone());
+                if upload.chunks.iter().map(Bytes::len).sum::<usize>() > EXPORT_BYTES_MAX {
+                    return Applied::Refused(format!("it exceeds {EXPORT_BYTES_MAX} bytes"));
+                }
+                *slot = Some(upload);
+            }
+            (RestoreStep::Commit, Some(upload)) => match Self::import(&upload.chunks.concat()) {
+                Ok(imported) => {
+                    *self = imported.succeeding(self, index);
+                    changes.is_restored = true;
+                }
+                Err(error) => return Applied::Refused(error.to_string()),
+            },
+        }
+        Applied::Done
+    }
+
+    /// Prepares an imported state to replace `old` at an index.
+    fn succeeding(mut self, old: &Self, at: u64) -> Self {
+        let index = at.max(self.last_index().saturating_add(1));
+        for key in self.kv.keys("", None) {
+            let query = Query::Key { key: key.clone() };
+            let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
+            // A key keeps its modify index, unless a waiting client would then miss the change.
+            if after.0 <= before.0 && after != before {
+                self.kv.touch(index, &key);
+            }
+        }
+        self.tables.restores = Restores {
+            upload: None,
+            offset: old.tables.restores.offset.saturating_add(index - at),
+            index,
+        };
+        // Old events would start the handlers of watches again.
+        self.tables.events = old.tables.events.clone();
+        self.with_removals(old.removals.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::Command;
+
+    fn set(state: &mut State, index: u64, key: &str, value: &'static str) {
+        let command = Command::KvSet {
+            key: key.to_owned(),
+            value: value.into(),
+            flags: 0,
+            cas: None,
+        };
+        assert_eq!(state.apply(index, &command), Applied::Done);
+    }
+
+    /// The index of the answer, and the value.
+    fn get(state: &State, key: &str) -> (u64, Option<Bytes>) {
+        let index = state.index_of(&Query::Key { key: key.into() });
+        let entry = state.kv.get(key);
+        assert!(entry.iter().all(|entry| entry.modify_index == index));
+        (index, entry.map(|entry| entry.value))
+    }
+
+    fn step(state: &mut State, index: u64, id: u64, step: RestoreStep) -> Applied {
+        state.apply(index, &Command::Restore { id, step })
+    }
+
+    /// Uploads in the three entries before `index`.
+    fn upload(state: &mut State, index: u64, export: &[u8]) {
+        let (head, tail) = export.split_at(export.len() / 2);
+        step(state, index - 3, 1, RestoreStep::Begin);
+        step(
+            state,
+            index - 2,
+            1,
+            RestoreStep::Chunk(head.to_vec().into()),
+        );
+        step(
+            state,
+            index - 1,
+            1,
+            RestoreStep::Chunk(tail.to_vec().into()),
+        );
+    }
+
+    #[test]
+    fn a_restore_takes_effect_at_once_and_raises_the_index_of_what_it_changes() {
+        let mut state = State::default();
+        set(&mut state, 2, "same", "1");
+        set(&mut state, 3, "changed", "1");
+        let export = state.export().unwrap();
+        set(&mut state, 4, "changed", "2");
+        set(&mut state, 5, "new", "2");
+        upload(&mut state, 10, &export);
+        assert_eq!(get(&state, "changed"), (4, Some("2".into())));
+        assert_eq!(step(&mut state, 10, 1, RestoreStep::Commit), Applied::Done);
+        assert_eq!(get(&state, "same"), (2, Some("1".into())));
+        assert_eq!(get(&state, "changed"), (10, Some("1".into())));
+        assert_eq!(get(&state, "new"), (10, None));
+        assert_eq!(state.index_of(&Query::CatalogNodes), 10);
+    }
+
+    #[test]
+    fn writes_after_a_restore_from_an_older_cluster_have_higher_indexes() {
+        let (mut old, mut state) = (State::default(), State::default());
+        set(&mut old, 5_000, "a", "1");
+        let export = old.export().unwrap();
+        upload(&mut state, 10, &export);
+        step(&mut state, 10, 1, RestoreStep::Commit);
+        assert_eq!(get(&state, "a").0, 5_000);
+        set(&mut state, 11, "a", "2");
+        assert_eq!(get(&state, "a").0, 5_002);
+        upload(&mut state, 20, &export);
+        step(&mut state, 20, 1, RestoreStep::Commit);
+        set(&mut state, 21, "b", "2");
+        assert_eq!((get(&state, "a").0, get(&state, "b").0), (5_011, 5_012));
+    }
+
+    #[test]
+    fn an_incomplete_or_overtaken_upload_changes_nothing() {
+        let export = State::default().export().unwrap();
+        let mut state = State::default();
+        set(&mut state, 2, "a", "1");
+        let before = state.clone();
+        upload(&mut state, 10, &export[..export.len() - 1]);
+        assert_ne!(step(&mut state, 10, 1, RestoreStep::Commit), Applied::Done);
+        upload(&mut state, 20, &export);
+        step(&mut state, 20, 2, RestoreStep::Begin);
+        step(&mut state, 21, 2, RestoreStep::Chunk(export.into()));
+        assert_ne!(step(&mut state, 22, 1, RestoreStep::Commit), Applied::Done);
+        step(&mut state, 23, 2, RestoreStep::Abort);
+        assert_eq!(state, before);
+    }
+}

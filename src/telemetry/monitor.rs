@@ -1,0 +1,142 @@
+//! Copies of the log for readers of `/v1/agent/monitor`, each with its own level and format.
+//!
+//! A slow reader loses lines and is told so; it never delays the agent. While nobody reads, lines
+//! below the log's own level cost nothing.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::SystemTime;
+
+use tokio::sync::mpsc;
+use tracing::{Event, Subscriber};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::Context;
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::{Layer, reload};
+
+use super::layer::line_of;
+use super::line::Line;
+use super::{Format, Level, shown};
+
+/// Lines that may wait for one reader, as in Consul.
+const QUEUE: usize = 512;
+
+/// The most readers. Chosen: every line is formatted once for each of them.
+const READERS_MAX: usize = 32;
+
+/// The log belongs to the process, and so do its readers.
+static READERS: Mutex<Vec<Reader>> = Mutex::new(Vec::new());
+/// Sets which events reach the readers. It is locked before `READERS`, and never while logging.
+static FILTER: OnceLock<Mutex<SetFilter>> = OnceLock::new();
+
+type SetFilter = Box<dyn Fn(Targets) + Send>;
+
+struct Reader {
+    level: Level,
+    format: Format,
+    lines: mpsc::Sender<String>,
+    dropped: Arc<AtomicUsize>,
+}
+
+/// Why the log cannot be followed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MonitorError {
+    #[error("the program that embeds this agent has its own log")]
+    Embedded,
+    #[error("{READERS_MAX} monitors are open already; close one")]
+    TooMany,
+}
+
+/// The lines of the log from now on.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    format: Format,
+    lines: mpsc::Receiver<String>,
+    dropped: Arc<AtomicUsize>,
+}
+
+impl Monitor {
+    /// Starts to follow the log.
+    pub(crate) fn open(level: Level, format: Format) -> Result<Self, MonitorError> {
+        FILTER.get().ok_or(MonitorError::Embedded)?;
+        let (sender, lines) = mpsc::channel(QUEUE);
+        let dropped = Arc::default();
+        let mut readers = lock(&READERS);
+        if readers.len() >= READERS_MAX {
+            return Err(MonitorError::TooMany);
+        }
+        readers.push(Reader {
+            level,
+            format,
+            lines: sender,
+            dropped: Arc::clone(&dropped),
+        });
+        drop(readers);
+        update_filter();
+        Ok(Self {
+            format,
+            lines,
+            dropped,
+        })
+    }
+
+    /// The next line, with its line break.
+    pub(crate) async fn next(&mut self) -> Option<String> {
+        let count = self.dropped.swap(0, Ordering::Relaxed);
+        if count == 0 {
+            return self.lines.recv().await;
+        }
+        let warning = Line {
+            time: SystemTime::now(),
+            level: Level::Warn,
+            target: "agent",
+            message: "dropped log lines because this monitor is too slow".to_owned(),
+            fields: vec![("count", count.into())],
+        };
+        Some(warning.render(self.format))
+    }
+}
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        self.lines.close();
+        lock(&READERS).retain(|reader| !reader.lines.is_closed());
+        update_filter();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn update_filter() {
+    if let Some(set) = FILTER.get().map(lock) {
+        let lowest = lock(&READERS).iter().map(|reader| reader.level).min();
+        set(lowest.map_or_else(Targets::new, shown));
+    }
+}
+
+/// The layer that feeds the monitors of this process.
+pub(super) fn layer<S>() -> impl Layer<S>
+where
+    S: Subscriber + for<'span> LookupSpan<'span>,
+{
+    let (filter, handle) = reload::Layer::<Targets, S>::new(Targets::new());
+    // Reloading fails only once there is no log any more.
+    FILTER.get_or_init(|| Mutex::new(Box::new(move |targets| drop(handle.reload(targets)))));
+    Copies.with_filter(filter)
+}
+
+struct Copies;
+
+impl<S: Subscriber + for<'span> LookupSpan<'span>> Layer<S> for Copies {
+    fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
+        let line = line_of(event, &ctx);
+        for reader in lock(&READERS).iter().filter(|it| it.level <= line.level) {
+            let text = line.clone().render(reader.format);
+            if reader.lines.try_send(text).is_err() {
+                reader.dropped.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    }
+}

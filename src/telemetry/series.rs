@@ -1,0 +1,220 @@
+//! Counts events and measures durations, for the metrics. The values belong to the process.
+//!
+//! A series has totals since the start, and statistics for intervals of ten seconds, as in Consul.
+//! Recording allocates nothing and needs no task.
+
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The length of an interval.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
+
+/// How many of the latest values the quantiles are computed from. Chosen: enough for a 99th
+/// percentile, in 2 KiB.
+const LATEST: usize = 256;
+
+static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+macro_rules! series {
+    ($($id:ident: $kind:ident $name:literal $help:literal;)*) => {
+        $(#[doc = $help] pub(crate) static $id: Series = Series::new(Kind::$kind, $name, $help);)*
+        /// Every series.
+        pub(crate) static ALL: &[&Series] = &[$(&$id),*];
+    };
+}
+
+series! {
+    CATALOG_DEREGISTER: Timer "catalog.deregister" "Milliseconds to remove a catalogue entry";
+    CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalogue entries";
+    CLIENT_RPC: Counter "client.rpc" "Requests of this agent to the servers";
+    CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
+    DNS_DOMAIN_QUERY: Timer "dns.domain_query" "Milliseconds to look up a name in the domain";
+    KVS_APPLY: Timer "kvs.apply" "Milliseconds to write a key";
+    RAFT_APPLY: Counter "raft.apply" "Log entries that this server wrote as the leader";
+    RAFT_COMMIT_TIME: Timer "raft.commitTime" "Milliseconds to commit and apply a log entry";
+    RAFT_LAST_CONTACT: Timer "raft.leader.lastContact" "Milliseconds since a follower answered";
+    RAFT_CANDIDATE: Counter "raft.state.candidate" "Elections that this server started";
+    RAFT_LEADER: Counter "raft.state.leader" "Elections that this server won";
+    SESSION_APPLY: Timer "session.apply" "Milliseconds to create or destroy a session";
+    TXN_APPLY: Timer "txn.apply" "Milliseconds to apply a transaction";
+}
+
+/// What a series records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Events, each with the value 1.
+    Counter,
+    /// Durations in milliseconds.
+    Timer,
+}
+
+/// A counter or timer.
+#[derive(Debug)]
+pub(crate) struct Series {
+    pub(crate) kind: Kind,
+    /// Consul's name, without the prefix.
+    pub(crate) name: &'static str,
+    pub(crate) help: &'static str,
+    values: Mutex<Values>,
+}
+
+/// Statistics of some values.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Summary {
+    pub(crate) count: u32,
+    pub(crate) sum: f64,
+    pub(crate) min: f64,
+    pub(crate) max: f64,
+    squares: f64,
+}
+
+/// What a series has recorded.
+#[derive(Debug, Clone)]
+pub(crate) struct Values {
+    pub(crate) total_count: usize,
+    pub(crate) total_sum: f64,
+    /// The number of the current interval.
+    interval: u64,
+    current: Summary,
+    previous: Summary,
+    /// A ring, in which `total_count` is the next place.
+    latest: [f64; LATEST],
+}
+
+impl Series {
+    const fn new(kind: Kind, name: &'static str, help: &'static str) -> Self {
+        Self {
+            kind,
+            name,
+            help,
+            values: Mutex::new(Values::EMPTY),
+        }
+    }
+
+    /// Counts one event.
+    pub(crate) fn count(&self) {
+        self.lock().add(1.0);
+    }
+
+    /// Records a duration.
+    pub(crate) fn record(&self, took: Duration) {
+        self.lock().add(took.as_secs_f64() * 1_000.0);
+    }
+
+    /// The values as of now.
+    pub(crate) fn read(&self) -> Values {
+        self.lock().clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Values> {
+        let interval = interval_now();
+        let mut values = self.values.lock().unwrap_or_else(PoisonError::into_inner);
+        values.advance(interval);
+        values
+    }
+}
+
+fn interval_now() -> u64 {
+    START.elapsed().as_secs() / INTERVAL.as_secs()
+}
+
+/// The time until the current interval is complete.
+pub(crate) fn until_next_interval() -> Duration {
+    let end = Duration::from_secs((interval_now() + 1) * INTERVAL.as_secs());
+    end.saturating_sub(START.elapsed())
+}
+
+impl Values {
+    const EMPTY: Self = Self {
+        total_count: 0,
+        total_sum: 0.0,
+        interval: 0,
+        current: Summary::EMPTY,
+        previous: Summary::EMPTY,
+        latest: [0.0; LATEST],
+    };
+
+    fn advance(&mut self, interval: u64) {
+        // After two steps both summaries are empty.
+        for _ in (self.interval..interval).take(2) {
+            self.previous = std::mem::replace(&mut self.current, Summary::EMPTY);
+        }
+        self.interval = self.interval.max(interval);
+    }
+
+    fn add(&mut self, value: f64) {
+        if let Some(place) = self.latest.get_mut(self.total_count % LATEST) {
+            *place = value;
+        }
+        self.total_count = self.total_count.wrapping_add(1);
+        self.total_sum += value;
+        let now = &mut self.current;
+        now.count = now.count.saturating_add(1);
+        now.sum += value;
+        now.squares += value * value;
+        (now.min, now.max) = (now.min.min(value), now.max.max(value));
+    }
+
+    /// The last complete interval, or the first while it lasts; `None` if it has no values.
+    pub(crate) fn last_interval(&self) -> Option<Summary> {
+        let summary = match self.interval {
+            0 => self.current,
+            _ => self.previous,
+        };
+        (summary.count > 0).then_some(summary)
+    }
+
+    /// A percentile of the latest values in this and the previous interval; NaN without any.
+    pub(crate) fn percentile(&self, percent: usize) -> f64 {
+        let recent = self.current.count.saturating_add(self.previous.count);
+        let (newer, older) = self.latest.split_at(self.total_count % LATEST);
+        let newest_first = older.iter().chain(newer).rev().zip(0..recent);
+        let mut values: Vec<f64> = newest_first.map(|(value, _)| *value).collect();
+        values.sort_by(f64::total_cmp);
+        let found = values.get(values.len() * percent / 100);
+        found.copied().unwrap_or(f64::NAN)
+    }
+}
+
+impl Summary {
+    const EMPTY: Self = Self {
+        count: 0,
+        sum: 0.0,
+        min: f64::INFINITY,
+        max: 0.0,
+        squares: 0.0,
+    };
+
+    pub(crate) fn mean(&self) -> f64 {
+        self.sum / f64::from(self.count)
+    }
+
+    /// The standard deviation of the sample.
+    pub(crate) fn deviation(&self) -> f64 {
+        let spread = (self.squares - self.sum * self.mean()).max(0.0);
+        (spread / f64::from(self.count.max(2) - 1)).sqrt()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statistics_cover_recent_intervals_and_totals_cover_all() {
+        let mut values = Values::EMPTY;
+        (0..LATEST - 1).for_each(|_| values.add(900.0));
+        values.advance(5);
+        assert_eq!(values.last_interval(), None);
+        assert!(values.percentile(50).is_nan());
+        for value in [6.0, 2.0, 4.0] {
+            values.add(value);
+        }
+        values.advance(6);
+        let last = values.last_interval().unwrap();
+        let shown = (last.min, last.mean(), last.max, last.deviation());
+        assert_eq!(shown, (2.0, 4.0, 6.0, 2.0));
+        assert_eq!((values.percentile(50), values.percentile(99)), (4.0, 6.0));
+        assert_eq!(values.total_count, LATEST + 2);
+    }
+}

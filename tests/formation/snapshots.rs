@@ -1,0 +1,92 @@
+//! Backups: `snapshot save`, `inspect` and `restore` with real agents.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use rand::distr::{Alphanumeric, SampleString as _};
+use serde_json::Value;
+
+use crate::support::{Agent, Output, World, quorate};
+
+async fn snapshot(at: &Agent, words: &[&str]) -> Output {
+    quorate(&[&["snapshot"], words].concat(), Some(at.url(""))).await
+}
+
+async fn index(at: &Agent, key: &str) -> u64 {
+    let entries = at.get_json(&format!("/v1/kv/{key}")).await;
+    entries[0]["ModifyIndex"].as_u64().unwrap()
+}
+
+#[tokio::test]
+async fn a_client_agent_saves_and_restores_a_state_of_several_chunks() {
+    let world = World::new();
+    let servers = world.servers(3, &[]);
+    let client = world.agent(4, &[&format!("-retry-join={}", world.addr(1))]);
+    client.led().await;
+    let noise = Alphanumeric.sample_string(&mut rand::rng(), 400_000);
+    for n in 0..4 {
+        client.write(&format!("big/{n}"), &noise).await;
+    }
+    client.write("a", "saved").await;
+    let path = world.path("backup.snap");
+    let file = path.to_str().unwrap();
+    let saved = snapshot(&client, &["save", file]).await;
+    assert!(
+        saved.stdout.starts_with("Saved and verified snapshot"),
+        "{saved:?}"
+    );
+    let found = path.metadata().unwrap();
+    assert!(found.len() > 1 << 20);
+    assert_eq!(found.permissions().mode() & 0o777, 0o600);
+    let shown = snapshot(&client, &["inspect", "-format=json", "-kvdepth=1", file]).await;
+    let shown: Value = serde_json::from_str(&shown.stdout).unwrap();
+    assert_eq!(shown["Stats"][0]["Count"], 5);
+    assert_eq!(shown["StatsKV"][0]["Count"], 4);
+
+    for key in ["big/3", "new", "a"] {
+        client.write(key, "later").await;
+    }
+    let blocking = format!("/v1/kv/a?raw&index={}", index(&client, "a").await);
+    let words = ["restore", file];
+    let (woken, restored) = tokio::join!(servers[0].get(&blocking), snapshot(&client, &words));
+    assert_eq!(restored.stdout, "Restored snapshot\n", "{restored:?}");
+    assert_eq!(woken, (200, "saved".to_owned()));
+    for server in &servers {
+        assert_eq!(server.get(&format!("{blocking}&stale")).await.1, "saved");
+        assert!(server.get("/v1/kv/big/3?raw&stale").await.1 == noise);
+        assert_eq!(server.get("/v1/kv/new?stale").await.0, 404);
+    }
+}
+
+#[tokio::test]
+async fn a_new_cluster_refuses_a_damaged_snapshot_and_keeps_a_good_one_over_a_restart() {
+    let world = World::new();
+    let [mut old, mut new] = [1, 2].map(|n| world.agent(n, &["-server", "-bootstrap"]));
+    old.led().await;
+    for n in 0..40 {
+        old.write("a", &n.to_string()).await;
+    }
+    let written = index(&old, "a").await;
+    let (good, bad) = (world.path("good"), world.path("bad"));
+    let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
+    assert_eq!(snapshot(&old, &["save", good]).await.code, Some(0));
+    old.kill().await;
+    // A failed save leaves the earlier backup alone.
+    assert_eq!(snapshot(&old, &["save", good]).await.code, Some(1));
+    let bytes = std::fs::read(good).unwrap();
+    std::fs::write(bad, &bytes[..bytes.len() - 1]).unwrap();
+
+    new.led().await;
+    let refused = snapshot(&new, &["restore", bad]).await;
+    assert!(
+        refused.stderr.contains("failed to read snapshot file"),
+        "{refused:?}"
+    );
+    assert_eq!(new.get("/v1/kv/a").await.0, 404);
+    assert_eq!(snapshot(&new, &["restore", good]).await.code, Some(0));
+    new.kill().await;
+    new.restart();
+    new.led().await;
+    assert_eq!(index(&new, "a").await, written);
+    new.write("a", "next").await;
+    assert!(index(&new, "a").await > written);
+}
