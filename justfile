@@ -53,6 +53,16 @@ long FILTER="formation::long":
 stand-ins *ARGS:
     .ci/stand-ins {{ARGS}}
 
+# Run the tests of Consul's own API client against this program; needs Go: just api-suite [TestAPI_Lock]
+api-suite PATTERN=".":
+    cargo build {{small}} --bin quorate
+    tests/api-suite.sh "${CARGO_TARGET_DIR:-target}/debug/quorate" '{{PATTERN}}'
+
+# Run consul-template, Prometheus and HAProxy, which have to be on the path, against three servers.
+programs:
+    cargo build {{small}} --bin quorate
+    tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
+
 # Test the web page in a real browser: `chromium` on the path, or the one in CHROMIUM: just browser [links]
 browser *ARGS:
     cargo test -p quorate-browser -- --test-threads=4 --nocapture {{ARGS}}

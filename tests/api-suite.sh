@@ -1,35 +1,49 @@
 #!/usr/bin/env bash
-# Runs the test suite of Consul's own API client, unmodified, with Quorate as `consul`.
+# Runs the tests of Consul's own API client and of its package `watch`, unmodified, with Quorate as `consul`.
 #
-# tests/api-suite.sh PATH-TO-QUORATE [PATTERN]: prints the failed tests and the total. The suite is downloaded as a
-# Go module and not stored here. Tests that fail because Quorate lacks a feature, such as ACLs or a service mesh, are listed in
-# src/docs/compatibility.md with the reason.
+# tests/api-suite.sh PATH-TO-QUORATE [PATTERN] fails if a test fails. It leaves out the tests that src/docs/compatibility.md lists
+# with a reason; ALL=1 runs those too. It needs Go, and `unshare` and `ip` for a network that has only loopback.
 set -euo pipefail
 
 API=v1.32.1
+CONSUL=v1.21.4
 program=$(realpath "$1")
 pattern="${2:-.}"
+page=$(realpath "$(dirname "$0")/../src/docs/compatibility.md")
 home="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/api-suite"
 
-if [[ ! -d "$home/api-$API" ]]; then
-    mkdir -p "$home" && cd "$home"
-    [[ -f go.mod ]] || go mod init api-suite >/dev/null 2>&1
-    source=$(go mod download -json "github.com/hashicorp/consul/api@$API" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p')
-    cp -r "$source" "api-$API.new" && chmod -R u+w "api-$API.new"
+download() { go mod download -json "$1" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p'; }
+
+mkdir -p "$home" && cd "$home"
+[[ -f go.mod ]] || go mod init api-suite >/dev/null 2>&1
+if [[ ! -d "api-$API" ]]; then
+    rm -rf "api-$API.new"
+    cp -r "$(download "github.com/hashicorp/consul/api@$API")" "api-$API.new" && chmod -R u+w "api-$API.new"
     cd "api-$API.new"
     for module in $(sed -n 's/^\t\?\(replace \)\?\(github[^ ]*\) => \..*/\2/p' go.mod); do go mod edit -dropreplace="$module"; done
     GOFLAGS=-mod=mod go mod tidy >/dev/null 2>"$home/tidy.log"
     cd .. && mv "api-$API.new" "api-$API"
 fi
+# The TLS tests read certificates from Consul's main module.
+[[ -d test ]] || ln -sfn "$(download "github.com/hashicorp/consul@$CONSUL")/test" test
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 ln -s "$program" "$folder/consul"
-cd "$home/api-$API"
-go test -c -o "$home/api.test" .
-# With more tests at the same time the agents are too slow for the suite's own time limits.
-PATH="$folder:$PATH" TMPDIR="$folder" "$home/api.test" -test.v -test.parallel "${PARALLEL:-4}" -test.timeout 30m \
-    -test.run "$pattern" >"$home/last.log" 2>&1 || true
-grep -E '^--- FAIL' "$home/last.log" | sort || true
-count() { grep -cE "^--- $1" "$home/last.log" || true; }
-printf '%s passed, %s failed, %s skipped\n' "$(count PASS)" "$(count FAIL)" "$(count SKIP)"
+listed=$(grep '^| `Test' "$page" | cut -d'|' -f2 | grep -oE 'Test[A-Za-z0-9_*]+' | sed 's/\*/.*/g' | paste -sd'|')
+[[ -z "${ALL:-}" ]] || listed=none
+
+status=0
+for name in api watch; do
+    cd "$home/api-$API/${name#api}"
+    go test -c -vet=off -o "$home/$name.test" .
+    # With more tests at the same time the agents are too slow for the suite's own time limits.
+    PATH="$folder:$PATH" TMPDIR="$folder" unshare --net --map-root-user sh -c 'ip link set lo up && exec "$@"' - \
+        "$home/$name.test" -test.v -test.parallel "${PARALLEL:-4}" -test.timeout 30m \
+        -test.run "$pattern" -test.skip "^($listed)\$" >"$home/$name.log" 2>&1 || status=1
+    grep -E '^(--- (FAIL|SKIP)|panic:|unshare:)' "$home/$name.log" | sort || true
+    count() { grep -cE "^--- $1" "$home/$name.log" || true; }
+    printf '%s: %s passed, %s failed, of %s in the suite; see %s\n' "$name" "$(count PASS)" "$(count FAIL)" \
+        "$("$home/$name.test" -test.list '^Test' | wc -l)" "$home/$name.log"
+done
+exit "$status"
