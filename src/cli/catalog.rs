@@ -184,7 +184,7 @@ impl Nodes {
         });
         let mut rows = vec![heads.into_iter().map(str::to_owned).collect()];
         rows.extend(nodes.into_iter().map(|node| self.row(node)));
-        columns(&rows).iter().for_each(|line| world.out.line(line));
+        world.out.line(columns(&rows).join("\n"));
         Ok(())
     }
 

@@ -41,7 +41,7 @@ pub(super) struct Maint {
 #[serde(rename_all = "PascalCase")]
 struct Check {
     #[serde(rename = "CheckID")]
-    check_id: String,
+    id: String,
     node: String,
     notes: String,
     #[serde(rename = "ServiceID")]
@@ -107,9 +107,9 @@ impl Maint {
             checks.map_err(|error| Failure::new(format!("Error getting checks: {error}")))?;
         for check in checks.values() {
             let mut lines = Vec::new();
-            if check.check_id == NODE_CHECK {
+            if check.id == NODE_CHECK {
                 lines.extend(["Node:".to_owned(), format!("  Name:   {}", check.node)]);
-            } else if check.check_id.starts_with(SERVICE_CHECK) {
+            } else if check.id.starts_with(SERVICE_CHECK) {
                 lines.extend([
                     "Service:".to_owned(),
                     format!("  Name:   {}", check.service_name),
@@ -119,7 +119,7 @@ impl Maint {
                 continue;
             }
             lines.push(format!("  Reason: {}", check.notes));
-            lines.iter().for_each(|line| world.out.line(line));
+            world.out.line(lines.join("\n"));
             world.out.line("");
         }
         Ok(())

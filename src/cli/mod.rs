@@ -207,12 +207,12 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
         Err(instead) => return instead.print(world),
     };
     let ended = match (matches.subcommand(), Command::from_arg_matches(&matches)) {
-        (Some((AGENT, matches)), _) => agent::run(matches, world).await,
+        (Some((AGENT, matches)), _) => Box::pin(agent::run(matches, world)).await,
         (Some((CONFIG, matches)), _) => {
             let inner = matches.subcommand().map_or(matches, |(_, inner)| inner);
             explain::run(inner, world).map(|()| DONE)
         }
-        (_, Ok(command)) => command.run(as_consul, world).await,
+        (_, Ok(command)) => Box::pin(command.run(as_consul, world)).await,
         (_, Err(error)) => Err(Failure::new(error.to_string())),
     };
     ended.unwrap_or_else(|failure| {

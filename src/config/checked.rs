@@ -35,6 +35,12 @@ pub struct Config {
     pub data_dir: Option<PathBuf>,
     /// File for the process id.
     pub pid_file: Option<PathBuf>,
+    /// Create a random node id instead of deriving it from the machine's id.
+    pub disable_host_node_id: bool,
+    /// Reload when one of [`Config::watched_paths`] has changed.
+    pub auto_reload_config: bool,
+    /// The files and directories that the settings were read from, if `auto_reload_config` is on.
+    pub config_paths: Vec<PathBuf>,
     /// Whether `-dev` was given: one server, in memory, on loopback.
     pub dev: bool,
     /// Server or client.
@@ -100,6 +106,8 @@ pub struct Config {
     pub check_output_max_size: usize,
     /// Do not store the output of checks.
     pub discard_check_output: bool,
+    /// Checks use the CA and the certificate of the server port.
+    pub enable_agent_tls_for_checks: bool,
     /// The shortest TTL that a session may have.
     pub session_ttl_min: Duration,
     /// Multiplies raft's timeouts, 1 to 10.
@@ -155,6 +163,8 @@ impl Config {
         let differs = |setting: &&Setting| match setting.key {
             "encrypt" => self.encrypt != other.encrypt,
             "encrypt_accept" => self.encrypt_accept != other.encrypt_accept,
+            "retry_join" => self.retry_join != other.retry_join,
+            "start_join" => self.start_join != other.start_join,
             "services" => own.services != others.services,
             "checks" => own.checks != others.checks,
             "watches" => own.watches != others.watches,
@@ -180,6 +190,27 @@ impl Config {
         } else {
             tls::Settings::default()
         }
+    }
+
+    /// The CA that checks trust, and the certificate that they send.
+    pub fn tls_of_checks(&self) -> tls::Caller {
+        if !self.enable_agent_tls_for_checks {
+            return tls::Caller::default();
+        }
+        let rpc = self.tls_of_rpc();
+        tls::Caller {
+            ca: rpc.ca_file,
+            cert_file: rpc.cert_file,
+            key_file: rpc.key_file,
+            ..tls::Caller::default()
+        }
+    }
+
+    /// The configuration files and certificates that `auto_reload_config` watches.
+    pub fn watched_paths(&self) -> Vec<PathBuf> {
+        let tls = [self.tls_of_rpc(), self.tls_of_https()].into_iter();
+        let files = tls.flat_map(|tls| [tls.ca_file, tls.cert_file, tls.key_file]);
+        files.flatten().chain(self.config_paths.clone()).collect()
     }
 
     /// Whether this server forms a cluster alone: with `bootstrap` or `-dev`.

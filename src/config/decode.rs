@@ -1,8 +1,8 @@
 //! Converts values to the shape of their setting, as Consul does with mapstructure and
 //! `WeaklyTypedInput`.
 //!
-//! It is stricter than mapstructure where that guesses: a boolean is not accepted as a text or
-//! number, and an empty text is neither a number nor false.
+//! In a file, an empty text is false or zero, and a boolean in a map is the text `1` or `0`.
+//! Elsewhere a boolean is not accepted as a text or number, which would hide a mistake.
 
 use figment::value::{Dict, Value};
 
@@ -29,6 +29,12 @@ type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 pub(super) fn decode(kind: Kind, tree: Tree, place: &Place) -> Decoded {
     match (kind, tree) {
         (_, Tree::Null) => Ok(Vec::new()),
+        (Kind::Switch | Kind::Integer, Tree::Text(text))
+            if text.is_empty() && !matches!(place, Place::Flag(_)) =>
+        {
+            decode(kind, Tree::Integer(0), place)
+        }
+        (Kind::List | Kind::Blocks, Tree::Block(entries)) if entries.is_empty() => Ok(Vec::new()),
         (Kind::List, tree) => decode_list(tree, place),
         (Kind::Map, Tree::Text(pair)) if matches!(place, Place::Flag(_)) => {
             Ok(vec![(cut_pair(&pair), place.clone())])
@@ -69,7 +75,11 @@ fn decode_map(tree: Tree, place: &Place) -> Decoded {
         Tree::Block(entries) => {
             let pair = |entry: Entry| {
                 let place = place.at(entry.spot);
-                let text = to_text(&entry.value).ok_or_else(|| shape(&entry.value, &place))?;
+                let text = match &entry.value {
+                    Tree::Bool(value) => u8::from(*value).to_string(),
+                    Tree::Null => String::new(),
+                    other => to_text(other).ok_or_else(|| shape(other, &place))?,
+                };
                 Ok((one_pair(entry.key, text), place))
             };
             entries.into_iter().map(pair).collect()

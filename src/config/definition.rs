@@ -38,8 +38,18 @@ fn block(entries: Vec<Entry>) -> Dict {
         if tree == Tree::Null {
             continue;
         }
+        // Merged, two `check` blocks would be one check with the fields of both.
+        let key = if key == "check" && dict.contains_key(&key) {
+            "checks".to_owned()
+        } else {
+            key
+        };
         let found = match (LISTS.contains(&key.as_str()), value(tree)) {
             (true, one @ Value::Dict(..)) => Value::from(vec![one]),
+            // Tools that convert HCL to JSON write each block as a list of one.
+            (false, Value::Array(_, mut one)) if matches!(one[..], [Value::Dict(..)]) => {
+                one.remove(0)
+            }
             (_, found) => found,
         };
         match dict.entry(key) {
@@ -89,6 +99,8 @@ mod tests {
         );
         let both = json!({ "checks": [{ "id": 1 }, { "id": 2 }] });
         assert_eq!(parsed("checks { id = 1 } checks = [{ id = 2 }]"), both);
+        let two = json!({ "check": { "id": 1 }, "checks": [{ "id": 2 }] });
+        assert_eq!(parsed("check = [{ id = 1 }] check { id = 2 }"), two);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::checked::words;
 
 /// The settings of DNS. Unless noted, each field is the setting with the same name in `dns_config`.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting")]
 pub struct DnsConfig {
     /// The listening addresses: `addresses.dns`, or `client_addr`.
     pub addrs: Vec<IpAddr>,
@@ -38,6 +39,8 @@ pub struct DnsConfig {
     pub enable_truncate: bool,
     /// Do not compress names in answers.
     pub disable_compression: bool,
+    /// Add the metadata of nodes as additional TXT records.
+    pub enable_additional_node_meta_txt: bool,
     /// The time limit for one recursor.
     pub recursor_timeout: Duration,
     /// Which recursor is asked first.

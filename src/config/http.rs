@@ -71,6 +71,8 @@ pub struct HttpConfig {
     pub block_endpoints: Vec<String>,
     /// The networks that may write; empty for all.
     pub allow_write_from: Vec<IpNet>,
+    /// Whether `?cached` uses the cache.
+    pub use_cache: bool,
     /// The most connections from one address; 0 for no limit.
     pub max_conns_per_client: usize,
     /// How long a client's TLS handshake may take.
@@ -97,6 +99,7 @@ impl Default for HttpConfig {
             response_headers: BTreeMap::new(),
             block_endpoints: Vec::new(),
             allow_write_from: Vec::new(),
+            use_cache: true,
             max_conns_per_client: 200,
             handshake_within: Duration::from_secs(5),
             max_value_bytes: 512 << 10,

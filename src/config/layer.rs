@@ -23,6 +23,14 @@ const GIVEN_MAX: usize = 4096;
 /// Names for a single definition, and the lists to which they belong.
 const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks")];
 
+/// Settings for which zero means the default, as in Consul. Generated files often write it.
+const ZERO_IS_DEFAULT: [&str; 4] = [
+    "raft_snapshot_threshold",
+    "raft_trailing_logs",
+    "session_ttl_min",
+    "dns_config.recursor_timeout",
+];
+
 /// An old setting that enables ACLs if it is present, as in Consul.
 const ACL_DATACENTER: &str = "acl_datacenter";
 
@@ -98,6 +106,16 @@ impl<'r> Layers<'r> {
 
     /// Adds a value of a setting.
     pub(super) fn take_value(&mut self, setting: &'static Setting, tree: Tree, place: &Place) {
+        let is_zero = match &tree {
+            Tree::Text(text) => super::parse_duration(text).is_ok_and(|time| time.is_zero()),
+            other => *other == Tree::Integer(0),
+        };
+        let tree = match setting.default {
+            Some(default) if is_zero && ZERO_IS_DEFAULT.contains(&setting.key) => {
+                Tree::Text(default.to_owned())
+            }
+            _ => tree,
+        };
         match decode(setting.kind, tree, place) {
             Ok(values) => {
                 for (value, place) in values {

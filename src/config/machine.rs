@@ -1,11 +1,16 @@
 //! The host name and the addresses of this machine. Nothing is sent over the network.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::{IfAddr, get_if_addrs};
+use nix::ifaddrs::getifaddrs;
+use nix::net::if_::InterfaceFlags;
+use ring::digest::{SHA512, digest};
 
 use super::template::{self, Flags, Interface, is_in};
+use crate::types::NodeId;
 
 /// What the checks need to know about a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,10 +31,11 @@ impl Machine {
         let host_name = read("/proc/sys/kernel/hostname").trim().to_owned();
         let routes = read("/proc/net/route");
         let default = default_interface(&routes);
+        let flags = flags();
         let found = get_if_addrs().into_iter().flatten();
         Self {
             host_name: (!host_name.is_empty()).then_some(host_name),
-            interfaces: found.map(|one| interface(one, default)).collect(),
+            interfaces: found.map(|one| interface(one, default, &flags)).collect(),
             is_any: false,
         }
     }
@@ -84,7 +90,7 @@ impl Machine {
     }
 
     /// The machine's private IPv4 addresses, sorted: RFC 1918, and the shared address space of RFC
-    /// 6598, which some clouds use internally.
+    /// 6598, which some clouds use internally. Without any, the others that Consul calls private.
     pub(super) fn private_v4(&self) -> Vec<IpAddr> {
         const PRIVATE: &[&str] = &[
             "10.0.0.0/8",
@@ -92,23 +98,40 @@ impl Machine {
             "192.168.0.0/16",
             "100.64.0.0/10",
         ];
-        self.addrs(|addr| is_in(addr, PRIVATE))
+        const RARE: &[&str] = &[
+            "169.254.0.0/16",
+            "192.0.0.0/24",
+            "192.0.2.0/24",
+            "127.0.0.0/8",
+        ];
+        // As in Consul, the loopback interface counts only on a machine without another address.
+        let is_outer = |one: &Interface| !one.flags.has(Flags::LOOPBACK);
+        let is_isolated = self.addrs(is_outer).is_empty();
+        let within = |ranges: &[&str]| {
+            self.addrs(|one| (is_isolated || is_outer(one)) && is_in(one.addr, ranges))
+        };
+        let usual = within(PRIVATE);
+        if usual.is_empty() {
+            within(RARE)
+        } else {
+            usual
+        }
     }
 
     /// The machine's public IPv6 addresses, sorted.
     pub(super) fn public_v6(&self) -> Vec<IpAddr> {
         const OTHERS: &[&str] = &["::/127", "fc00::/7", "fe80::/10", "ff00::/8"];
-        self.addrs(|addr| addr.is_ipv6() && !is_in(addr, OTHERS))
+        self.addrs(|one| one.addr.is_ipv6() && !is_in(one.addr, OTHERS))
     }
 
-    fn addrs(&self, is_wanted: impl Fn(IpAddr) -> bool) -> Vec<IpAddr> {
+    fn addrs(&self, is_wanted: impl Fn(&Interface) -> bool) -> Vec<IpAddr> {
         let up = self
             .interfaces
             .iter()
             .filter(|one| one.flags.has(Flags::UP));
         let mut found: Vec<IpAddr> = up
+            .filter(|one| is_wanted(one))
             .map(|one| one.addr)
-            .filter(|addr| is_wanted(*addr))
             .collect();
         found.sort();
         found.dedup();
@@ -130,44 +153,80 @@ fn default_interface(routes: &str) -> Option<&str> {
     line.trim_start().get(..name_len)
 }
 
-fn interface(one: if_addrs::Interface, default: Option<&str>) -> Interface {
+fn interface(
+    one: if_addrs::Interface,
+    default: Option<&str>,
+    flags: &BTreeMap<String, Flags>,
+) -> Interface {
     let (addr, bits) = match one.addr {
         IfAddr::V4(v4) => (v4.ip.into(), v4.prefixlen),
         IfAddr::V6(v6) => (v6.ip.into(), v6.prefixlen),
     };
     Interface {
         is_default: default == Some(one.name.as_str()),
-        flags: flags(&one.name),
+        flags: flags.get(&one.name).copied().unwrap_or(Flags::UP),
         name: one.name,
         addr,
         bits: bits.into(),
     }
 }
 
-/// The flags of an interface, which Linux shows in hexadecimal. On other systems, it counts as up.
-fn flags(name: &str) -> Flags {
-    const BITS: [(u32, Flags); 5] = [
-        (0x1, Flags::UP),
-        (0x2, Flags::BROADCAST),
-        (0x8, Flags::LOOPBACK),
-        (0x10, Flags::POINT_TO_POINT),
-        (0x1000, Flags::MULTICAST),
+/// The flags of each interface. `/sys/class/net` is not used, because it may show another network
+/// namespace.
+fn flags() -> BTreeMap<String, Flags> {
+    const BITS: [(InterfaceFlags, Flags); 5] = [
+        (InterfaceFlags::IFF_UP, Flags::UP),
+        (InterfaceFlags::IFF_BROADCAST, Flags::BROADCAST),
+        (InterfaceFlags::IFF_LOOPBACK, Flags::LOOPBACK),
+        (InterfaceFlags::IFF_POINTOPOINT, Flags::POINT_TO_POINT),
+        (InterfaceFlags::IFF_MULTICAST, Flags::MULTICAST),
     ];
-    let text = fs::read_to_string(format!("/sys/class/net/{name}/flags"));
-    let found = text.ok().and_then(|text| {
-        let digits = text.trim().strip_prefix("0x")?;
-        u32::from_str_radix(digits, 16).ok()
+    let found = getifaddrs().into_iter().flatten().map(|one| {
+        let set = BITS.iter().filter(|(bit, _)| one.flags.contains(*bit));
+        let flags = set.fold(Flags::default(), |all, (_, flag)| all.with(*flag));
+        (one.interface_name, flags)
     });
-    let Some(found) = found else {
-        return Flags::UP;
-    };
-    let set = BITS.iter().filter(|(bit, _)| found & bit != 0);
-    set.fold(Flags::default(), |all, (_, flag)| all.with(*flag))
+    found.collect()
+}
+
+/// The node id that Consul derives from this machine's id; `None` if the machine has none.
+pub(crate) fn host_node_id() -> Option<NodeId> {
+    const FILES: [&str; 3] = [
+        "/sys/class/dmi/id/product_uuid",
+        "/etc/machine-id",
+        "/proc/sys/kernel/random/boot_id",
+    ];
+    FILES
+        .iter()
+        .find_map(|path| derive_node_id(&fs::read_to_string(path).ok()?))
+}
+
+/// The first 16 bytes of the SHA-512 of a machine's id, written as a UUID in lower case.
+fn derive_node_id(machine_id: &str) -> Option<NodeId> {
+    let bits = u128::from_str_radix(&machine_id.trim().replace('-', ""), 16).ok()?;
+    let hash = digest(&SHA512, NodeId::new(bits).to_string().as_bytes());
+    Some(NodeId::new(u128::from_be_bytes(
+        *hash.as_ref().first_chunk()?,
+    )))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn both_forms_of_a_machine_id_give_the_same_node_id() {
+        for text in [
+            "8A0C4F7E-1111-2222-3333-444455556666\n",
+            "8a0c4f7e111122223333444455556666",
+        ] {
+            assert_eq!(
+                derive_node_id(text).unwrap().to_string(),
+                "29068c51-f987-b1d7-8bd0-77ba07ad644f"
+            );
+        }
+        assert_eq!(derive_node_id("uninitialized\n"), None);
+    }
 
     #[test]
     fn the_default_route_is_that_of_the_least_metric() {
@@ -182,14 +241,20 @@ ens5	00000000	0102000A	0003	0	0	100	00000000	0	0	0
     }
 
     #[test]
-    fn this_machine_has_loopback_and_it_is_neither_private_nor_public() {
+    fn loopback_is_advertised_only_on_a_machine_without_another_address() {
         let machine = Machine::here();
         let loopback = IpAddr::from([127, 0, 0, 1]);
         let mut found = machine.interfaces.iter();
         let found = found.find(|one| one.addr == loopback).unwrap();
         assert_eq!(found.bits, 8);
         assert!(found.flags.has(Flags::LOOPBACK));
-        assert!(!machine.private_v4().contains(&loopback));
+        let mut alone = Machine {
+            interfaces: vec![found.clone()],
+            ..Machine::any()
+        };
+        assert_eq!(alone.private_v4(), [loopback]);
+        alone.interfaces.extend(Machine::any().interfaces.pop());
+        assert!(alone.private_v4().is_empty());
         assert!(machine.public_v6().iter().all(|addr| !addr.is_loopback()));
     }
 

@@ -40,6 +40,7 @@ pub use dns::{DnsConfig, RecursorStrategy, Soa};
 pub use error::{ConfigError, ConfigErrors};
 pub use explain::{Explained, explain};
 pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYTES_MAX};
+pub(crate) use machine::host_node_id;
 pub use nearest::nearest;
 pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};
@@ -136,6 +137,7 @@ fn load_given(
     let dev = is_dev(given.dev.as_deref(), &mut report);
     let mut layers = Layers::new(&mut report);
     take_defaults(dev, &mut layers);
+    let paths = given.paths.clone();
     take_sources(given, &mut layers);
     let (layers, report) = layers.finish();
     let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
@@ -147,7 +149,7 @@ fn load_given(
         dev,
         report: &mut *report,
     }
-    .check();
+    .check(paths);
     report.drop_consequences(found);
     let Report { errors, warnings } = std::mem::take(report);
     if let Some(errors) = ConfigErrors::from_list(errors) {

@@ -168,10 +168,14 @@ impl DataDir {
         if let Some(id) = configured {
             return Ok(id);
         }
+        self.stored_node_id(NodeId::random(rand::random()))
+    }
+
+    /// The stored node id. If there is none, `id` is stored and returned.
+    pub(crate) fn stored_node_id(&self, id: NodeId) -> Result<NodeId, DataDirError> {
         if let Some(bytes) = self.place.read(NODE_ID)? {
             return parse_id(&self.place.path_of(NODE_ID), &bytes);
         }
-        let id = NodeId::random(rand::random());
         self.place.write(NODE_ID, id.to_string().as_bytes())?;
         Ok(id)
     }

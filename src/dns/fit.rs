@@ -84,7 +84,9 @@ fn write_part(
 ) -> Result<Vec<u8>, ProtoError> {
     message.authorities.clear();
     let answers = std::mem::take(&mut message.answers);
-    let additionals = std::mem::take(&mut message.additionals);
+    let mut additionals = std::mem::take(&mut message.additionals);
+    // The metadata of nodes must not displace answers.
+    additionals.retain(|record| !matches!(record.data, RData::TXT(_)));
     let keep = |message: &mut Message, count: usize| {
         message.answers = answers.iter().take(count).cloned().collect();
         message.additionals.clone_from(&additionals);

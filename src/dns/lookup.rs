@@ -171,6 +171,7 @@ impl Responder {
                 name: &host,
                 kind: if is_short { kind } else { RecordType::ANY },
                 ttl: 0,
+                adds_metadata: false,
                 most: HOSTS_MAX,
             };
             if steps == 0 {

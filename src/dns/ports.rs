@@ -4,6 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
+use futures_util::{Stream, StreamExt as _};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -98,16 +100,32 @@ impl Ports {
     }
 
     /// Answers questions until `stop` completes. Questions that are waiting then get no answer, and
-    /// their clients ask another agent.
+    /// their clients ask another agent. Settings from `reloads` apply to later questions, except
+    /// addresses and domains.
     ///
     /// # Panics
     /// If an answer panics.
     ///
     /// # Cancel safety
     /// Dropping the future closes all sockets.
-    pub async fn serve(self, catalog: Arc<dyn Catalog>, stop: impl Future<Output = ()>) {
-        let responder = Responder::new(self.settings, &self.datacenter, self.zones, catalog);
-        let responder = Arc::new(responder);
+    pub async fn serve(
+        self,
+        catalog: Arc<dyn Catalog>,
+        reloads: impl Stream<Item = DnsConfig>,
+        stop: impl Future<Output = ()>,
+    ) {
+        let make = |settings| {
+            let (zones, catalog) = (self.zones.clone(), Arc::clone(&catalog));
+            Arc::new(Responder::new(settings, &self.datacenter, zones, catalog))
+        };
+        let responder = Arc::new(ArcSwap::new(make(self.settings)));
+        let reloading = async {
+            let mut reloads = std::pin::pin!(reloads);
+            while let Some(settings) = reloads.next().await {
+                responder.store(make(settings));
+            }
+            std::future::pending().await
+        };
         let mut serving = JoinSet::new();
         for (udp, tcp) in self.sockets {
             serving.spawn(udp::serve(udp, Arc::clone(&responder)));
@@ -115,6 +133,7 @@ impl Ports {
         }
         tokio::select! {
             Some(ended) = serving.join_next() => pass_panic_on(ended),
+            () = reloading => {}
             () = stop => {}
         }
         serving.shutdown().await;

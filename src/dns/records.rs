@@ -32,6 +32,8 @@ pub(super) struct Question<'a> {
     pub(super) ttl: u32,
     /// The most answers that the caller can use.
     pub(super) most: usize,
+    /// Whether the metadata of nodes is added as additional records.
+    pub(super) adds_metadata: bool,
 }
 
 /// The records that answer a question.
@@ -159,8 +161,15 @@ fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
         if named.insert(target.clone()) {
             match address {
                 Some(address) => {
-                    let record = address_record(target, address, question.ttl);
+                    let record = address_record(target.clone(), address, question.ttl);
                     records.additionals.push(record);
+                    if question.adds_metadata && service.address.is_empty() {
+                        records.additionals.extend(metadata(
+                            &instance.node.info,
+                            &target,
+                            question.ttl,
+                        ));
+                    }
                 }
                 None => records.hosts.push(target),
             }
@@ -197,17 +206,27 @@ pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
         Place::Address(_) | Place::Host(_) => {}
     }
     if matches!(question.kind, RecordType::TXT | RecordType::ANY) {
-        let texts = node.meta.iter().map(|(name, value)| text(name, value));
-        records.answers.extend(texts.map(|text| {
-            let mut parts: Vec<&[u8]> = text.as_bytes().chunks(TEXT_BYTES_MAX).collect();
-            if parts.is_empty() {
-                parts.push(b"");
-            }
-            let data = RData::TXT(TXT::from_bytes(parts));
-            Record::from_rdata(question.name.clone(), question.ttl, data)
-        }));
+        records
+            .answers
+            .extend(metadata(node, question.name, question.ttl));
+    } else if question.adds_metadata {
+        records
+            .additionals
+            .extend(metadata(node, question.name, question.ttl));
     }
     records
+}
+
+/// One TXT record for each metadata entry of a node.
+fn metadata(node: &NodeInfo, owner: &Name, ttl: u32) -> impl Iterator<Item = Record> {
+    node.meta.iter().map(move |(name, value)| {
+        let text = text(name, value);
+        let mut parts: Vec<&[u8]> = text.as_bytes().chunks(TEXT_BYTES_MAX).collect();
+        if parts.is_empty() {
+            parts.push(b"");
+        }
+        Record::from_rdata(owner.clone(), ttl, RData::TXT(TXT::from_bytes(parts)))
+    })
 }
 
 /// A metadata entry as `name=value` (RFC 1464). As in Consul, an entry whose name begins with

@@ -65,6 +65,7 @@ impl Responder {
                     name: &query.name,
                     kind: query.query_type,
                     ttl: 0,
+                    adds_metadata: self.settings.enable_additional_node_meta_txt,
                     // One more than fits, which shows that something was left out.
                     most: room.answers.saturating_add(1),
                 };

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -25,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
 /// Accepts connections and answers on them. Never returns.
-pub(super) async fn serve(listener: TcpListener, responder: Arc<Responder>) {
+pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share() / 4)));
     let mut connections = JoinSet::new();
     let (mut refused, mut crowded) = (Refused::default(), Refused::default());
@@ -64,10 +65,14 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<Responder>) {
 }
 
 /// Answers one question after the other until the client closes the connection.
-async fn converse(mut stream: TcpStream, responder: &Responder) -> io::Result<()> {
+async fn converse(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     while let Ok(question) = timeout(PATIENCE, read(&mut stream, QUESTION_BYTES_MAX)).await {
-        let Some(answer) = responder.respond(&question?, Transport::Tcp).await else {
+        let Some(answer) = responder
+            .load_full()
+            .respond(&question?, Transport::Tcp)
+            .await
+        else {
             break;
         };
         timeout(PATIENCE, write(&mut stream, &answer)).await??;

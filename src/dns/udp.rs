@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use hickory_proto::op::ResponseCode;
@@ -28,7 +29,7 @@ const RECEIVE_REST: Duration = Duration::from_millis(100);
 ///
 /// A question that the agent can answer by itself is answered before the next one is read; only a
 /// question that waits for a server or a recursor gets its own task.
-pub(super) async fn serve(socket: Datagrams, responder: Arc<Responder>) {
+pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>) {
     let socket = Arc::new(socket);
     let slots = Arc::new(Semaphore::new(WAITING_MAX));
     let mut waiting = JoinSet::new();
@@ -55,7 +56,7 @@ pub(super) async fn serve(socket: Datagrams, responder: Arc<Responder>) {
                 continue;
             }
         };
-        let (asked, responder) = (question.clone(), Arc::clone(&responder));
+        let (asked, responder) = (question.clone(), responder.load_full());
         let mut answering = async move { responder.respond(&asked, Transport::Udp).await }.boxed();
         let first = poll_fn(|context| Poll::Ready(answering.poll_unpin(context))).await;
         if let Poll::Ready(answer) = first {

@@ -10,7 +10,7 @@ use crate::types::Datacenter;
 
 /// A domain with the names that answers are built from. They are parsed once, because an answer may
 /// need many.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Zone {
     name: Name,
     /// `node.<datacenter>.<domain>`.

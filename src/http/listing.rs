@@ -48,13 +48,14 @@ pub(super) async fn read(
             "Cannot specify ?cached with ?consistent, conflicting semantics.",
         ));
     }
-    let (mut found, cached) = if is_cached && read.min_index.is_none() {
-        let kept = behind.cache.read(&behind.node, read.query).await?;
-        (kept.found, Some((kept.is_hit, kept.age)))
-    } else {
-        let max_stale = ask.params.max_stale()?;
-        (behind.clone().read_within(read, max_stale).await?, None)
-    };
+    let (mut found, cached) =
+        if is_cached && behind.rules.config.use_cache && read.min_index.is_none() {
+            let kept = behind.cache.read(&behind.node, read.query).await?;
+            (kept.found, Some((kept.is_hit, kept.age)))
+        } else {
+            let max_stale = ask.params.max_stale()?;
+            (behind.clone().read_within(read, max_stale).await?, None)
+        };
     let answer = std::mem::replace(&mut found.answer, Answer::Keys(Vec::new()));
     let freshness = Freshness {
         found,

@@ -29,12 +29,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use arc_swap::ArcSwap;
 use rand::RngExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::definition::Probe;
 use crate::state::{CheckEntry, NodeInfo};
+use crate::tls::Caller;
 use crate::types::Service;
 pub use files::{FileChange, Keeper};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
@@ -51,6 +53,7 @@ pub struct Services(Arc<Shared>);
 struct Shared {
     table: Mutex<Table>,
     keeper: Arc<dyn Keeper>,
+    connector: ArcSwap<run::Connector>,
     /// Held during a registration or deregistration, so that files are written in the same order as
     /// the table changes.
     keeping: tokio::sync::Mutex<()>,
@@ -98,6 +101,7 @@ impl Services {
         Self(Arc::new(Shared {
             table: Mutex::new(Table::new(rules, node)),
             keeper,
+            connector: ArcSwap::default(),
             keeping: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
             plans: watch::Sender::default(),
@@ -107,6 +111,12 @@ impl Services {
             progress: watch::Sender::new(Progress::IDLE),
             is_listed: watch::Sender::default(),
         }))
+    }
+
+    /// Sets the rules and the certificates for later runs of checks.
+    pub fn configure(&self, rules: Rules, tls: Caller) {
+        lock(&self.0.table).rules = rules;
+        self.0.connector.store(Arc::new(run::Connector::new(tls)));
     }
 
     /// Runs the checks and keeps the catalogue up to date. Dropping the future stops both.

@@ -1,6 +1,6 @@
 //! Configuration files in all three formats have the same effect as flags.
 
-use crate::support::World;
+use crate::support::{World, quorate};
 
 #[tokio::test]
 async fn servers_form_from_files_in_hcl_json_and_toml() {
@@ -40,4 +40,44 @@ async fn start_join_in_a_file_joins_at_once() {
     );
     let client = world.agent(2, &[&format!("-config-file={}", file.display())]);
     client.write("key", "1").await;
+}
+
+#[tokio::test]
+async fn each_usual_mistake_is_one_line_with_its_place_and_what_to_write() {
+    let world = World::new();
+    let taken = std::net::TcpListener::bind((world.addr(1), 0)).unwrap();
+    let port = format!("-http-port={}", taken.local_addr().unwrap().port());
+    let file = |name, text| format!("-config-file={}", world.write(name, text).display());
+    let key = file("key.hcl", "\nretry_jion = []");
+    let duration = file("time.hcl", "retry_interval = \"30\"");
+    for (flag, parts) in [
+        ("-sever", ["not defined", "-sever", "did you mean -server?"]),
+        (
+            &key,
+            ["retry_jion", "key.hcl:2:1", "did you mean retry_join?"],
+        ),
+        (&duration, ["no unit", "time.hcl:1:1", "such as 30s"]),
+        (&port, ["in use", &world.addr(1).to_string(), "-http-port"]),
+        (
+            "-bind=203.0.113.9",
+            ["203.0.113.9", "-bind", "this machine has"],
+        ),
+        (
+            "-retry-join=provider=dns nme=a",
+            ["nme", "-retry-join", "name"],
+        ),
+    ] {
+        let flags = world.flags(1);
+        let flags: Vec<&str> = flags.iter().map(String::as_str).chain([flag]).collect();
+        let ran = quorate(&flags, None).await;
+        assert_eq!(
+            (ran.code, ran.stderr.lines().count()),
+            (Some(1), 1),
+            "{ran:?}"
+        );
+        assert!(
+            parts.iter().all(|part| ran.stderr.contains(part)),
+            "{ran:?}"
+        );
+    }
 }

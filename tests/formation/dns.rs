@@ -52,3 +52,24 @@ async fn an_agent_whose_port_is_taken_says_so_and_ends() {
     assert_eq!(agent.ended().await, Some(1));
     assert!(!world.path("data-1").exists());
 }
+
+#[tokio::test]
+async fn a_changed_file_is_reloaded_by_itself_and_dns_follows_except_for_the_domain() {
+    let world = World::new();
+    let file = world.write("dns.hcl", "auto_reload_config = true");
+    let flag = format!("-config-file={}", file.display());
+    let agent = world.agent(1, &["-server", "-bootstrap", &flag]);
+    agent.logged("agent running").await;
+    let changed = "auto_reload_config = true domain = \"other\" dns_config { node_ttl = \"7s\" }";
+    world.write("dns.hcl", changed);
+    eventually("answers have the new TTL", || async {
+        let answer = ask(world.addr(1), "n1.node.consul.").await?;
+        (answer.answers.first()?.ttl == 7).then_some(())
+    })
+    .await;
+    let line = agent.logged("need a restart").await;
+    assert!(
+        line.contains("domain") && !line.contains("node_ttl"),
+        "{line}"
+    );
+}

@@ -34,8 +34,13 @@ pub(crate) fn serve(ports: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<S
         node: AgentNode::new(Arc::clone(parts)),
         ready: Ready::default(),
     });
+    let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {
+        settings.changed().await.ok()?;
+        let dns = settings.borrow_and_update().dns.clone();
+        Some((dns, settings))
+    });
     let stopping = tasks.stopping().cancelled_owned();
-    tasks.spawn_to_end("dns", ports.serve(catalog, stopping));
+    tasks.spawn_to_end("dns", ports.serve(catalog, reloads, stopping));
     Some(first)
 }
 

@@ -1,5 +1,6 @@
 //! Starts an agent, runs it as a process, and stops it.
 
+mod auto_reload;
 mod gossip;
 pub(super) mod run;
 mod server;

@@ -141,6 +141,7 @@ async fn services(config: &Config, ground: &Ground, gossip: &Gossip) -> Services
     };
     let node = register::own_node(gossip, config);
     let services = Services::new(service_store::rules(config), node, Arc::new(keeper));
+    services.configure(service_store::rules(config), config.tls_of_checks());
     let definitions = &config.definitions;
     services
         .take_files(&definitions.services, &definitions.checks)
@@ -169,6 +170,12 @@ fn router(
 fn spawn_common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
     let (gossip, membership) = (&parts.gossip, &parts.membership);
     spawn_services(parts, tasks);
+    if parts.config.auto_reload_config {
+        tasks.spawn(
+            "auto-reload",
+            super::auto_reload::watch(Arc::clone(&parts.settings)),
+        );
+    }
     tasks.spawn("member-log", member_log::run(gossip.watch()));
     tasks.spawn("unreached", udp_check::run(gossip.clone()));
     tasks.spawn(
@@ -260,9 +267,13 @@ fn spawn_server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, lives: Li
 async fn lay_ground(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Ground, AgentError> {
     let dir = open_dir(&*host, config).await?;
     let (node_id, now_ms) = (config.node_id, host.now_ms());
+    let derives_id = node_id.is_none() && !config.disable_host_node_id;
     let rejoins = config.rejoin_after_leave;
     let read = dir.work(move |dir| {
-        let node_id = dir.node_id(node_id)?;
+        let node_id = match derives_id.then(crate::config::host_node_id).flatten() {
+            Some(derived) => dir.stored_node_id(derived)?,
+            None => dir.node_id(node_id)?,
+        };
         let generation = dir.generation(now_ms)?;
         Ok::<_, AgentError>((
             node_id,

@@ -187,6 +187,7 @@ pub(crate) async fn tell_news(
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
+                services.configure(super::service_store::rules(&now), now.tls_of_checks());
                 let definitions = &now.definitions;
                 services.take_files(&definitions.services, &definitions.checks).await;
                 services.look_again();

@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{error, info, warn};
 
 use crate::agent::membership::gossip_keys;
-use crate::config::{Config, HttpConfig, LogLevel, Setting};
+use crate::config::{Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::gossip::{Gossip, Keys};
 use crate::tls::Tls;
 
@@ -115,6 +115,15 @@ impl Settings {
             node_meta: next.node_meta,
             definitions: next.definitions,
             tls: next.tls,
+            discard_check_output: next.discard_check_output,
+            enable_agent_tls_for_checks: next.enable_agent_tls_for_checks,
+            dns: DnsConfig {
+                addrs: before.dns.addrs.clone(),
+                port: before.dns.port,
+                domain: before.dns.domain.clone(),
+                alt_domain: before.dns.alt_domain.clone(),
+                ..next.dns
+            },
             http: HttpConfig {
                 max_conns_per_client: next.http.max_conns_per_client,
                 ..before.http.clone()

@@ -41,7 +41,7 @@ impl Checker<'_> {
         });
         let dns = self.filled("addresses.dns", parse_ips);
         let dns = dns.unwrap_or_else(|| clients.clone());
-        let bind = bind.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let bind = bind.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let addresses = Addresses {
             bind,
             serf_lan: self.filled("serf_lan", parse_ip).unwrap_or(bind),
@@ -110,6 +110,12 @@ impl Checker<'_> {
             )
         };
         if let [addr] = found.as_slice() {
+            if addr.is_loopback() {
+                self.report.warn(
+                    "this machine has only loopback addresses, so other machines cannot reach this \
+                     agent; restart it when the network is up",
+                );
+            }
             return *addr;
         }
         let text = if found.is_empty() { none } else { several };
@@ -257,10 +263,8 @@ fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
 /// Parses the addresses of the API: IP addresses and unix sockets, separated by white space.
 fn parse_api(text: &str) -> Result<Vec<ApiAddress>, String> {
     let parse = |word: &str| match word.strip_prefix(UNIX) {
-        Some(path) if path.starts_with('/') => Ok(ApiAddress::Socket(path.into())),
-        Some(_) => {
-            Err("needs the whole path of a unix socket, as in unix:///run/api.sock".to_owned())
-        }
+        Some("") => Err("needs the path of a unix socket, as in unix:///run/api.sock".to_owned()),
+        Some(path) => Ok(ApiAddress::Socket(path.into())),
         None => parse_ip(word).map(ApiAddress::Ip),
     };
     text.split_whitespace().map(parse).collect()

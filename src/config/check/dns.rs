@@ -1,7 +1,7 @@
 //! Checks the settings of DNS.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use super::address::Addresses;
@@ -32,6 +32,7 @@ impl Checker<'_> {
             a_record_limit: self.number("dns_config.a_record_limit", 0..=COUNT_MAX),
             enable_truncate: self.get("dns_config.enable_truncate"),
             disable_compression: self.get("dns_config.disable_compression"),
+            enable_additional_node_meta_txt: self.get("dns_config.enable_additional_node_meta_txt"),
             recursor_timeout: self.get("dns_config.recursor_timeout"),
             recursor_strategy: strategy.unwrap_or(RecursorStrategy::Sequential),
             soa: Soa {
@@ -57,27 +58,51 @@ impl Checker<'_> {
         })
     }
 
-    /// The recursors. Consul also accepts names, and fails if one cannot be resolved; here names
-    /// are ignored with a warning.
+    /// The recursors, with templates filled and host names resolved.
     fn recursors(&mut self) -> Vec<SocketAddr> {
         let mut found = Vec::new();
         for value in self.elements("recursors") {
-            for text in value.as_str().unwrap_or_default().split_whitespace() {
-                let bare = address::parse_ip(text).map(|ip: IpAddr| SocketAddr::new(ip, DNS_PORT));
-                match bare.or_else(|_| text.parse()) {
-                    Ok(addr) if addr.ip().is_unspecified() => {
-                        self.refuse("recursors", &value, "is no address that can be asked");
+            let filled = self.machine.fill(value.as_str().unwrap_or_default());
+            for text in self
+                .keep("recursors", &value, filled)
+                .unwrap_or_default()
+                .split_whitespace()
+            {
+                let bare = address::parse_ip(text).map(|ip| SocketAddr::new(ip, DNS_PORT));
+                let written = bare.or_else(|_| text.parse()).ok();
+                match written.or_else(|| self.resolve_recursor(text)) {
+                    Some(addr) if addr.ip().is_unspecified() => {
+                        self.refuse(
+                            "recursors",
+                            &value,
+                            "cannot be reached; write the address of a name server",
+                        );
                     }
-                    Ok(addr) if !found.contains(&addr) => found.push(addr),
-                    Ok(_again) => {}
-                    Err(_no_address) => self.report.warn(format!(
-                        "recursors: {text:?} is left out, as it is no IP address: a name would have \
-                         to be looked up by the name server that it names"
-                    )),
+                    Some(addr) if !found.contains(&addr) => found.push(addr),
+                    _ => {}
                 }
             }
         }
         found
+    }
+
+    /// Resolves `host` or `host:port`, preferring IPv4 as Consul does. A failure is only a warning:
+    /// this agent may be the machine's name server, and then has to start without one.
+    fn resolve_recursor(&mut self, text: &str) -> Option<SocketAddr> {
+        if self.machine.is_any {
+            return None;
+        }
+        let found = if text.contains(':') {
+            text.to_socket_addrs()
+        } else {
+            (text, DNS_PORT).to_socket_addrs()
+        };
+        let found = found.inspect_err(|why| {
+            self.report.warn(format!(
+                "recursors: {text:?} is left out until a reload: {why}; write its IP address"
+            ));
+        });
+        found.ok()?.min_by_key(SocketAddr::is_ipv6)
     }
 
     fn service_ttl(&mut self) -> BTreeMap<String, Duration> {

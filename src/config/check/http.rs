@@ -14,8 +14,7 @@ const VALUE_BYTES_MAX: usize = WRITE_BYTES_MAX - (64 << 10);
 
 impl Checker<'_> {
     pub(super) fn http(&mut self) -> HttpConfig {
-        let headers = self.pairs("http_config.response_headers").into_iter();
-        let headers: Vec<_> = headers.map(|(name, value)| (name, value)).collect();
+        let headers = self.pairs("http_config.response_headers");
         for (name, value) in &headers {
             if !is_header(name, &plain_text(value)) {
                 let why =
@@ -30,7 +29,8 @@ impl Checker<'_> {
                 .collect(),
             block_endpoints: self.blocked(),
             allow_write_from: self.networks("http_config.allow_write_http_from"),
-            max_conns_per_client: self.number("limits.http_max_conns_per_client", 0..=COUNT_MAX),
+            use_cache: self.get("http_config.use_cache"),
+            max_conns_per_client: self.limit("limits.http_max_conns_per_client"),
             handshake_within: self.get("limits.https_handshake_timeout"),
             max_value_bytes: self.size("limits.kv_max_value_size"),
             max_txn_bytes: self.size("limits.txn_max_req_len"),

@@ -38,7 +38,7 @@ impl Checker<'_> {
         let encrypt = self.parse("encrypt", GossipKey::parse);
         let encrypt_accept = self.accepted_keys(encrypt.as_ref());
         let retry_interval = self.retry_interval();
-        let retry_max = self.number("retry_max", 0..=i64::from(u32::MAX));
+        let retry_max = self.limit("retry_max");
         Joining {
             retry_join,
             retry_interval,

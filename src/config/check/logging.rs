@@ -7,6 +7,9 @@ use super::value::COUNT_MAX;
 use crate::config::LogLevel;
 use crate::telemetry::{Facility, Rotation};
 
+/// The largest log file. Chosen: more than any disk for logs has.
+const ROTATE_BYTES_MAX: i64 = 1 << 44;
+
 impl Checker<'_> {
     /// `ERR` is another spelling that Consul accepts.
     pub(super) fn log_level(&mut self) -> LogLevel {
@@ -30,7 +33,7 @@ impl Checker<'_> {
             age => age,
         };
         Rotation {
-            max_bytes: self.number("log_rotate_bytes", 0..=COUNT_MAX),
+            max_bytes: self.number("log_rotate_bytes", 0..=ROTATE_BYTES_MAX),
             max_age,
             kept: (kept != 0).then(|| usize::try_from(kept).unwrap_or_default()),
         }

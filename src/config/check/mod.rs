@@ -14,6 +14,8 @@ mod telemetry;
 mod trust;
 mod value;
 
+use std::path::PathBuf;
+
 use super::machine::Machine;
 use super::merged::Merged;
 use super::report::Report;
@@ -39,7 +41,8 @@ pub(super) struct Checker<'a> {
 impl Checker<'_> {
     /// Checks everything. The result may only be used if the report has no mistake. It is `None` if
     /// a required value such as the node's name is missing.
-    pub(super) fn check(mut self) -> Option<Config> {
+    #[expect(clippy::too_many_lines, reason = "one line for each setting")]
+    pub(super) fn check(mut self, paths: Vec<PathBuf>) -> Option<Config> {
         self.check_elsewhere();
         let founding = self.founding();
         let node_name = self.node_name();
@@ -52,12 +55,20 @@ impl Checker<'_> {
         self.check_https(&tls, &addresses);
         let dns = self.dns(&addresses);
         let on_server = founding.mode == Mode::Server;
+        let auto_reload_config = self.get("auto_reload_config");
         Some(Config {
             dev: self.dev,
             node_id,
             node_meta,
             data_dir,
             pid_file: self.get("pid_file"),
+            disable_host_node_id: self.get("disable_host_node_id"),
+            auto_reload_config,
+            config_paths: if auto_reload_config {
+                paths
+            } else {
+                Vec::new()
+            },
             mode: founding.mode,
             bootstrap: founding.bootstrap,
             bootstrap_expect: founding.expect,
@@ -88,6 +99,7 @@ impl Checker<'_> {
             check_update_interval: self.get("check_update_interval"),
             check_output_max_size: self.number("check_output_max_size", 1..=COUNT_MAX),
             discard_check_output: self.get("discard_check_output"),
+            enable_agent_tls_for_checks: self.get("enable_agent_tls_for_checks"),
             session_ttl_min: self.get("session_ttl_min"),
             raft_multiplier: self.number("performance.raft_multiplier", 1..=10),
             rpc_hold_timeout: self.get("performance.rpc_hold_timeout"),

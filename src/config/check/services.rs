@@ -11,6 +11,9 @@ use crate::types::Loose;
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
                           'enable_script_checks' or 'enable_local_script_checks' to true";
 
+/// Checks a block. Returns the checks in it, and whether it wants a proxy.
+type ReadBlock = fn(Loose) -> Result<(Vec<CheckDefinition>, bool), DefinitionError>;
+
 impl Checker<'_> {
     pub(super) fn definitions(&mut self) -> Definitions {
         let services = self.blocks("services", |block| {
@@ -29,18 +32,16 @@ impl Checker<'_> {
         }
     }
 
-    /// The blocks of a setting as JSON. `read` returns the checks in a block, and whether it wants
-    /// a proxy.
-    fn blocks(
-        &mut self,
-        key: &'static str,
-        read: fn(Loose) -> Result<(Vec<CheckDefinition>, bool), DefinitionError>,
-    ) -> Vec<Value> {
+    /// The blocks of a setting as JSON.
+    fn blocks(&mut self, key: &'static str, read: ReadBlock) -> Vec<Value> {
         let runs_scripts = self.script_checks() != ScriptChecks::Off;
         let mut all = Vec::new();
         for block in self.elements(key) {
             // This fails only for keys that are not strings, and there are none.
-            let shown = serde_json::to_value(&block).unwrap_or_default();
+            let mut shown = serde_json::to_value(&block).unwrap_or_default();
+            if key == "checks" {
+                name_after_id(&mut shown);
+            }
             let asked = Loose::new(shown.clone()).map_err(DefinitionError::from);
             match asked.and_then(read) {
                 Err(why) => {
@@ -111,5 +112,17 @@ impl Checker<'_> {
             content_path: path.unwrap_or_default(),
             label: self.get("ui_config.label"),
         }
+    }
+}
+
+/// In a file, unlike in the API, Consul accepts a check that has only an id.
+fn name_after_id(check: &mut Value) {
+    let Ok(mut fields) = Loose::new(check.clone()) else {
+        return;
+    };
+    if !fields.has("Name")
+        && let (Some(id), Value::Object(check)) = (fields.take("ID"), check)
+    {
+        check.insert("name".to_owned(), id);
     }
 }

@@ -112,6 +112,14 @@ impl Checker<'_> {
             .unwrap_or_default()
     }
 
+    /// A limit for which zero means none. As in Consul, so does a negative number.
+    pub(super) fn limit<T: TryFrom<i64> + Default>(&mut self, key: &'static str) -> T {
+        if self.find(key).and_then(Value::to_i128) < Some(0) {
+            return T::default();
+        }
+        self.number(key, 0..=COUNT_MAX)
+    }
+
     /// Parses the text of a setting; `None` if it is absent or wrong.
     pub(super) fn parse<T, E: Display>(
         &mut self,

@@ -18,7 +18,8 @@ const NO_SENDING: &str = "metrics are not sent there; they are at /v1/agent/metr
 const METRICS_AS_THEY_ARE: &str = "metrics are always at /v1/agent/metrics";
 const OWN_GOSSIP: &str = "the timing of gossip is fixed";
 const NO_CLOUD: &str = "there is no connection to HashiCorp's cloud";
-const NO_CACHE: &str = "agents have no cache";
+const NO_CACHE: &str =
+    "DNS answers are read from a server each time, so they are at least as fresh";
 const OWN_RATES: &str = "requests between agents have fixed limits";
 
 /// The settings.
@@ -43,11 +44,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("primary_datacenter", Text, Missing(NO_WAN)).holds(&["=datacenter"]).was(&["acl_datacenter"]),
     row("gossip_wan", Any, Idle(NO_WAN)),
     // Identity.
-    row("disable_host_node_id", Switch, Missing("the id of a node is random, and stored in \
-                                                 data_dir"))
-        .flag("disable-host-node-id")
-        .holds(&["true"]),
-    row("server_name", Text, Idle("certificates are asked for server.<datacenter>.consul")),
+    row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),
     row("locality", Any, Idle(ENTERPRISE)),
     row("partition", Text, Idle(ENTERPRISE)),
     row("segment", Text, Refused("is not supported: network segments belong to Consul Enterprise; remove it")).flag("segment"),
@@ -80,7 +77,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("limits.request_limits.write_rate", Text, Idle("see limits.request_limits.mode")),
     row("rpc.enable_streaming", Switch, Idle("blocking queries work without it")),
     row("use_streaming_backend", Switch, Idle("blocking queries work without it")),
-    row("cache", Any, Idle(NO_CACHE)),
+    row("cache", Any, Idle("the cache for ?cached has fixed limits")),
     // Raft.
     row("raft_protocol", Integer, Refused("is not supported; write 3, or remove it")).flag("raft-protocol").holds(&["3"]),
     row("raft_snapshot_interval", Duration, Idle("snapshots depend on raft_snapshot_threshold alone")),
@@ -91,7 +88,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("autopilot.redundancy_zone_tag", Text, Idle(ENTERPRISE)),
     row("autopilot.upgrade_version_tag", Text, Idle(ENTERPRISE)),
     // HTTP, DNS and the web page.
-    row("http_config.use_cache", Switch, Idle(NO_CACHE)),
     row("http_config.max_header_bytes", Integer, Idle("the size of request headers has a fixed \
                                                        limit")),
     row("disable_http_unprintable_char_filter", Switch, Idle("keys may contain any character")),
@@ -101,17 +97,14 @@ pub(super) const ROWS: &[Setting] = &[
     row("ui_config.metrics_provider_options_json", Text, Idle("the web page has no graphs")),
     row("ui_config.metrics_proxy", Any, Idle("the web page has no graphs")),
     row("ui_config.dashboard_url_templates", Map, Missing("the web page links to no dashboards")),
-    row("dns_config.enable_additional_node_meta_txt", Switch, Missing("answers have no additional TXT records with node_meta")).holds(&["false"]),
     row("dns_config.use_cache", Switch, Idle(NO_CACHE)),
     row("dns_config.cache_max_age", Duration, Idle(NO_CACHE)),
     row("dns_config.prefer_namespace", Switch, Idle(ENTERPRISE)),
     // Services, checks and others.
-    row("auto_reload_config", Switch, Missing("files are read again when `quorate reload` says so")).flag("auto-reload-config").holds(&["false"]),
     row("disable_update_check", Switch, Idle("no agent asks for newer versions")),
     row("disable_anonymous_signature", Switch, Idle("no agent asks for newer versions")),
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).holds(&["true"]),
     row("disable_coordinates", Switch, Idle("there are no network coordinates yet")),
-    row("enable_agent_tls_for_checks", Switch, Missing("checks send no client certificate")).holds(&["false"]),
     row("snapshot_agent", Any, Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
     row("cloud", Any, Missing(NO_CLOUD)).secret(),

@@ -64,6 +64,14 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .flag("allow-write-http-from"),
     Setting::new(
+        "http_config.use_cache",
+        Kind::Switch,
+        Http,
+        |c| json!(c.http.use_cache),
+        "Answer requests with ?cached from the agent's cache.",
+    )
+    .default("true"),
+    Setting::new(
         "limits.http_max_conns_per_client",
         Kind::Integer,
         Http,

@@ -59,4 +59,23 @@ pub(super) const ROWS: &[Setting] = &[
         "File that the process id is written to.",
     )
     .flag("pid-file"),
+    Setting::new(
+        "disable_host_node_id",
+        Kind::Switch,
+        Identity,
+        |c| json!(c.disable_host_node_id),
+        "Create a random node id. If false, it is derived from the machine's id, which cloned \
+         machines and containers may share.",
+    )
+    .flag("disable-host-node-id")
+    .default("true"),
+    Setting::new(
+        "auto_reload_config",
+        Kind::Switch,
+        Identity,
+        |c| json!(c.auto_reload_config),
+        "Reload within seconds after a configuration file or a certificate has changed.",
+    )
+    .flag("auto-reload-config")
+    .default("false"),
 ];

@@ -70,6 +70,7 @@ const fn count() -> usize {
     clippy::indexing_slicing,
     reason = "runs in the compiler, which has no iterators there"
 )]
+#[expect(clippy::large_stack_arrays, reason = "runs in the compiler")]
 const fn joined() -> [Setting; count()] {
     let mut table = [CHAPTERS[0][0]; count()];
     let (mut chapter, mut at) = (0, 0);

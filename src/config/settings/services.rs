@@ -90,7 +90,8 @@ pub(super) const ROWS: &[Setting] = &[
         |c| json!(c.discard_check_output),
         "Keep no output of checks.",
     )
-    .default("false"),
+    .default("false")
+    .reloaded(),
     Setting::new(
         "session_ttl_min",
         Kind::Duration,
@@ -99,4 +100,14 @@ pub(super) const ROWS: &[Setting] = &[
         "The shortest TTL that a session may have.",
     )
     .default("10s"),
+    Setting::new(
+        "enable_agent_tls_for_checks",
+        Kind::Switch,
+        Services,
+        |c| json!(c.enable_agent_tls_for_checks),
+        "Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send \
+         the agent's certificate.",
+    )
+    .default("false")
+    .reloaded(),
 ];

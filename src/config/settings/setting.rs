@@ -109,6 +109,9 @@ impl Group {
     }
 }
 
+/// Reads the value of a setting from a checked configuration.
+type Show = fn(&Config) -> Value;
+
 /// A setting: its names, type and meaning.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
@@ -138,7 +141,7 @@ pub struct Setting {
     /// A boolean setting that disables this one when it is false.
     pub master: Option<&'static str>,
     /// Its value in a checked configuration, if it has one there.
-    pub(in crate::config) show: Option<fn(&Config) -> Value>,
+    pub(in crate::config) show: Option<Show>,
 }
 
 impl Setting {
@@ -147,7 +150,7 @@ impl Setting {
         key: &'static str,
         kind: Kind,
         group: Group,
-        show: fn(&Config) -> Value,
+        show: Show,
         doc: &'static str,
     ) -> Self {
         Self {

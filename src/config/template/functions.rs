@@ -66,6 +66,14 @@ pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Valu
         }
         ("GetInterfaceIP", [Text(pattern)]) => Text(first(&forwarded(of_name(pattern)?))),
         ("GetInterfaceIPs", [Text(pattern)]) => Text(join(&of_name(pattern)?, "address", " ")?),
+        _ => return stage(name, args),
+    })
+}
+
+/// Calls a function that takes a list of interfaces from the pipeline.
+fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
+    use Value::{Interfaces, Text};
+    Ok(match (name, args) {
         ("include", [Text(by), Text(what), Interfaces(list)]) => {
             Interfaces(select(by, what, list.clone(), true)?)
         }
@@ -154,6 +162,8 @@ fn network(one: &Interface) -> IpAddr {
     address(addr & mask(one.bits, width), width)
 }
 
+type Filter = Box<dyn Fn(&Interface) -> bool>;
+
 /// Keeps the interfaces that match, or those that do not.
 fn select(
     by: &str,
@@ -163,7 +173,7 @@ fn select(
 ) -> Result<Vec<Interface>, String> {
     let wrong = || format!("has a template that selects by {by} {what:?}, which means nothing");
     let words: Vec<String> = what.to_lowercase().split('|').map(str::to_owned).collect();
-    let fits: Box<dyn Fn(&Interface) -> bool> = match by.to_lowercase().as_str() {
+    let fits: Filter = match by.to_lowercase().as_str() {
         "name" | "address" => {
             let pattern = Regex::new(what).map_err(|_unfit| wrong())?;
             if by.eq_ignore_ascii_case("name") {

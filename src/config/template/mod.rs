@@ -28,9 +28,8 @@ enum Value {
 /// What is wrong with a template. It is not an error if no interface matches: the template is then
 /// replaced by nothing.
 pub(super) fn fill(text: &str, interfaces: &[Interface]) -> Result<String, String> {
-    let filler = Filler { interfaces };
     let mut filled = String::new();
-    filler.nodes(&parse::parse(text)?, None, &mut filled)?;
+    Filler { interfaces }.nodes(&parse::parse(text)?, None, &mut filled)?;
     Ok(filled)
 }
 

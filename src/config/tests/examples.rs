@@ -149,8 +149,22 @@ fn files_that_people_have_for_consul_mean_the_same_here() {
 fn a_file_that_denies_by_default_is_refused_with_the_reason() {
     let why = example("policies.hcl").unwrap_err();
     assert!(
-        why.contains("acl.default_policy = \"deny\" cannot be kept"),
+        why.contains("acl.default_policy = \"deny\" is not supported"),
         "{why}"
     );
     assert!(why.contains("there are no ACLs yet"), "{why}");
+}
+
+#[test]
+fn zeros_and_empty_values_of_generated_files_mean_what_they_mean_in_consul() {
+    let text = r#"--hcl=raft_snapshot_threshold = 0 session_ttl_min = "0s" bootstrap_expect = ""
+        server = "" retry_max = -1 limits { http_max_conns_per_client = -1 } recursors = {}
+        node_meta { gpu = true } check { id = "alive" ttl = "1m" }"#;
+    let wanted = json!({"raft_snapshot_threshold": 16384, "session_ttl_min": "10s", "server": false,
+        "bootstrap_expect": 0, "retry_max": 0, "limits": {"http_max_conns_per_client": 0},
+        "recursors": [], "node_meta": {"gpu": "1"}, "checks": ["alive"]});
+    assert_eq!(
+        difference(&super::config(&[text]).describe(), &wanted, ""),
+        None
+    );
 }

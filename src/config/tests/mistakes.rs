@@ -107,11 +107,6 @@ fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something()
             Kind::Map => "{ \"a b\" = 1 }",
             Kind::Text | Kind::Duration | Kind::List => "\"no such/ thing\"",
         };
-        let is_count = matches!(
-            setting.key,
-            "raft_snapshot_threshold" | "raft_trailing_logs"
-        );
-        let value = if is_count { "0" } else { value };
         let told = mistakes(&[
             DATA,
             "--server",

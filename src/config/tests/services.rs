@@ -66,13 +66,17 @@ fn the_page_is_on_where_one_of_ones_own_was() {
 }
 
 #[test]
-fn recursors_have_a_port_and_names_are_left_out() {
-    let text = "--hcl=recursors = [\"10.0.0.2\", \"[::1]:5353\", \"10.0.0.2:53\", \"dns.example\"]";
+fn recursors_are_addresses_templates_or_names() {
+    let text = "--hcl=recursors = [\"10.0.0.2\", \"[::1]:5353\", \"10.0.0.2:53\", \
+                \"localhost:54\", \"{{ GetPrivateIP }}\", \"localhost:x\"]";
     let told = load(&["--data-dir=/data", text]).unwrap();
     let found = told.config.dns.recursors.iter().map(ToString::to_string);
-    assert_eq!(found.collect::<Vec<_>>(), ["10.0.0.2:53", "[::1]:5353"]);
+    assert_eq!(
+        found.collect::<Vec<_>>(),
+        ["10.0.0.2:53", "[::1]:5353", "127.0.0.1:54", "10.0.0.7:53"]
+    );
     assert!(
-        told.warnings[0].contains("\"dns.example\" is left out"),
+        told.warnings[0].contains("\"localhost:x\" is left out"),
         "{:?}",
         told.warnings
     );

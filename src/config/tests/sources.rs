@@ -10,7 +10,7 @@ fn without_a_word_the_defaults_hold() {
     let shown = config(&[]).describe();
     let wanted = r#"{
         "node_name": "host-1", "node_id": null, "datacenter": "dc1", "node_meta": {},
-        "data_dir": "/data", "pid_file": null,
+        "data_dir": "/data", "pid_file": null, "disable_host_node_id": true, "auto_reload_config": false,
         "server": false, "bootstrap_expect": 0, "bootstrap": false, "bootstrap_safety": "majority",
         "retry_join": [], "retry_interval": "30s", "retry_max": 0, "start_join": [],
         "rejoin_after_leave": false, "reconnect_timeout": "72h", "encrypt": null, "encrypt_accept": [],
@@ -39,7 +39,7 @@ fn without_a_word_the_defaults_hold() {
         "addresses": { "http": "127.0.0.1", "https": "127.0.0.1", "dns": "127.0.0.1" },
         "ui_config": { "enabled": false, "content_path": "/ui/", "label": null },
         "http_config": {
-            "response_headers": {}, "block_endpoints": [], "allow_write_http_from": []
+            "response_headers": {}, "block_endpoints": [], "allow_write_http_from": [], "use_cache": true
         },
         "limits": {
             "http_max_conns_per_client": 200, "https_handshake_timeout": "5s", "kv_max_value_size": 524288, "txn_max_req_len": 524288
@@ -51,13 +51,13 @@ fn without_a_word_the_defaults_hold() {
             "allow_stale": true, "max_stale": "87600h", "node_ttl": "0s", "service_ttl": {},
             "only_passing": false, "udp_answer_limit": 3, "a_record_limit": 0,
             "enable_truncate": false, "disable_compression": false, "recursor_timeout": "2s",
-            "recursor_strategy": "sequential",
+            "recursor_strategy": "sequential", "enable_additional_node_meta_txt": true,
             "soa": { "refresh": 3600, "retry": 600, "expire": 86400, "min_ttl": 0 }
         },
         "services": [], "checks": [], "watches": [],
         "enable_script_checks": false, "enable_local_script_checks": false,
         "check_update_interval": "5m", "check_output_max_size": 4096,
-        "discard_check_output": false, "session_ttl_min": "10s",
+        "discard_check_output": false, "session_ttl_min": "10s", "enable_agent_tls_for_checks": false,
         "performance": {
             "raft_multiplier": 5, "rpc_hold_timeout": "7s", "leave_drain_time": "5s"
         },

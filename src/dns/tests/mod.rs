@@ -28,6 +28,8 @@ pub(super) fn settings(hcl: &str) -> DnsConfig {
     let words = [
         "agent".to_owned(),
         "--dev".to_owned(),
+        // Off unless a test is about it: the records would be in most expected answers.
+        "--hcl=dns_config { enable_additional_node_meta_txt = false }".to_owned(),
         format!("--hcl={hcl}"),
     ];
     let matches = config::command().try_get_matches_from(words).unwrap();
@@ -191,4 +193,22 @@ fn lines(records: &[Record]) -> Vec<String> {
         .collect();
     lines.sort();
     lines
+}
+
+#[tokio::test]
+async fn node_metadata_is_added_to_node_and_srv_answers() {
+    let on = "dns_config { enable_additional_node_meta_txt = true }";
+    let responder = Fake::default().web(1, Health::Passing).responder(on);
+    let (address, text) = (
+        "n1.node.dc1.consul. 0 A 10.0.0.1",
+        "n1.node.dc1.consul. 0 TXT rack=of-n1",
+    );
+    for (name, kind, wanted) in [
+        ("n1.node.dc1.consul.", RecordType::A, &[text][..]),
+        ("web.service.consul.", RecordType::SRV, &[address, text]),
+        ("web.service.consul.", RecordType::A, &[]),
+    ] {
+        let answer = responder.ask(name, kind, Transport::Tcp).await;
+        assert_eq!(lines(&answer.additionals), wanted, "{name} {kind}");
+    }
 }

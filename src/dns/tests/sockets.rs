@@ -22,7 +22,11 @@ async fn serve(hcl: &str) -> (SocketAddr, CancellationToken, JoinHandle<()>) {
     .unwrap();
     let (addr, stop) = (ports.addrs()[0], CancellationToken::new());
     let catalog = Arc::new(Fake::default().node("n1", "10.0.0.1"));
-    let serving = tokio::spawn(ports.serve(catalog, stop.clone().cancelled_owned()));
+    let serving = tokio::spawn(ports.serve(
+        catalog,
+        futures_util::stream::empty(),
+        stop.clone().cancelled_owned(),
+    ));
     (addr, stop, serving)
 }
 

@@ -29,7 +29,7 @@ use super::{Catalogue, Services};
 use crate::definition::{CheckDefinition, Probe};
 use crate::types::Health;
 pub use handler::hand_over;
-use tls::Connector;
+pub(super) use tls::Connector;
 
 /// The first run starts within this time.
 const FIRST_WITHIN: Duration = Duration::from_secs(1);
@@ -71,7 +71,6 @@ impl Outcome {
 
 /// What all runs share.
 struct Means {
-    connector: Connector,
     sockets: Semaphore,
     programs: Semaphore,
     catalogue: Arc<dyn Catalogue>,
@@ -89,7 +88,6 @@ pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
 /// Runs all checks of the table, and starts and stops them as the table changes. Never returns.
 pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>) {
     let means = Arc::new(Means {
-        connector: Connector::default(),
         sockets: Semaphore::new(SOCKETS_MAX),
         programs: Semaphore::new(PROGRAMS_MAX),
         catalogue,
@@ -149,7 +147,8 @@ async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means
             services.read(|table| table.rules.output_max),
             check.output_max,
         );
-        let outcome = means.run(&check, max).await;
+        let tls = services.0.connector.load_full();
+        let outcome = means.run(&check, &tls, max).await;
         debug!(target: "agent", check = check.id, status = %outcome.health, "check ran");
         services.report(run, &check.id, &outcome);
         sleep(pause).await;
@@ -158,7 +157,7 @@ async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means
 }
 
 impl Means {
-    async fn run(&self, check: &CheckDefinition, max: usize) -> Outcome {
+    async fn run(&self, check: &CheckDefinition, tls: &Connector, max: usize) -> Outcome {
         let within = |usual| {
             if check.timeout.is_zero() {
                 usual
@@ -172,7 +171,6 @@ impl Means {
             _ => (&self.sockets, within(SOCKET_WITHIN)),
         };
         let _slot = slots.acquire().await;
-        let tls = &self.connector;
         let probing = async {
             match &check.probe {
                 Probe::Script { args } => script::run(args, patience, max).await,

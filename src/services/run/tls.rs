@@ -1,5 +1,5 @@
-//! TLS for checks. Certificates are verified with the operating system's root certificates, unless
-//! the check accepts any.
+//! TLS for checks. Certificates are verified with the operating system's root certificates or
+//! the agent's CA, unless the check accepts any.
 
 use std::io;
 use std::pin::Pin;
@@ -18,17 +18,25 @@ use crate::tls::{Caller, TlsError};
 
 /// Makes the TLS settings for checks. The root certificates are read when they are first needed.
 #[derive(Debug, Default)]
-pub(super) struct Connector {
+pub(in crate::services) struct Connector {
+    caller: Caller,
     strict: OnceLock<ClientConfig>,
     lax: OnceLock<ClientConfig>,
 }
 
 impl Connector {
+    /// A connector that trusts the CA of `caller`, and sends its certificate.
+    pub(in crate::services) fn new(caller: Caller) -> Self {
+        Self {
+            caller,
+            ..Self::default()
+        }
+    }
+
     /// The TLS settings for a check.
     ///
     /// # Errors
-    /// The cryptography library of this build lacks something that TLS needs; no input can cause
-    /// that.
+    /// A certificate or key that cannot be used.
     pub(super) fn config(&self, skips_verify: bool) -> Result<ClientConfig, TlsError> {
         let place = if skips_verify {
             &self.lax
@@ -40,7 +48,7 @@ impl Connector {
         }
         let caller = Caller {
             skips_verify,
-            ..Caller::default()
+            ..self.caller.clone()
         };
         let config = caller.config()?;
         Ok(place.get_or_init(|| config).clone())

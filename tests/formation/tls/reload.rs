@@ -135,3 +135,30 @@ async fn a_ca_is_replaced_by_reloads_without_a_failed_write_and_a_bad_file_chang
     let line = says(&stale, "tls-mismatch").await;
     assert!(line.contains("not signed by the CA"), "{line}");
 }
+
+#[tokio::test]
+async fn checks_use_the_agents_certificate_once_that_is_enabled() {
+    let world = World::new();
+    let tls = Pki::new(&world, "ca").mutual(&world, "tls.hcl", "server");
+    // The agent checks its own API, which requires a client certificate.
+    let check = format!(
+        "ports {{ https = 8501 }} check {{ id = \"api\" interval = \"1s\" \
+         http = \"https://{}:8501/v1/status/leader\" tls_server_name = \"localhost\" }}",
+        world.addr(1)
+    );
+    let file = world.write("check.hcl", &check);
+    let agent = world.agent(1, &["-server", "-bootstrap", &flag(&tls), &flag(&file)]);
+    let state = || async { agent.get_json("/v1/agent/checks").await["api"].take() };
+    let ran = || async { Some(state().await).filter(|check| check["Output"] != "") };
+    assert_eq!(
+        eventually("the check has run", ran).await["Status"],
+        "critical"
+    );
+    world.write(
+        "check.hcl",
+        &format!("{check} enable_agent_tls_for_checks = true"),
+    );
+    assert_eq!(agent.put("/v1/agent/reload", "").await.0, 200);
+    let passes = || async { (state().await["Status"] == "passing").then_some(()) };
+    eventually("the check passes", passes).await;
+}

@@ -1,0 +1,69 @@
+//! `auto_reload_config`: requests a reload when a configuration file or a certificate has changed.
+//!
+//! The files are polled. The system's notifications would miss a symbolic link that is replaced
+//! further up the path, which is how Kubernetes updates mounted files.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::agent::running::reload::Settings;
+
+/// Time between two polls. Consul collects changes for as long.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+
+/// Inode, size, and time of the last change (seconds, nanoseconds) of each file.
+type Versions = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
+
+/// Records the present files, and returns the task that watches them. The task never ends.
+pub(super) fn watch(settings: Arc<Settings>) -> impl Future<Output = ()> {
+    let loaded = versions(&settings.now().watched_paths());
+    poll(settings, loaded)
+}
+
+async fn poll(settings: Arc<Settings>, mut loaded: Versions) {
+    let mut previous = loaded.clone();
+    loop {
+        sleep(POLL_EVERY).await;
+        let paths = settings.now().watched_paths();
+        let Ok(current) = spawn_blocking(move || versions(&paths)).await else {
+            return;
+        };
+        // Wait until two polls agree: a certificate and its key are not written at the same moment.
+        if current == previous && current != loaded {
+            // A failed reload logs its reason, and is repeated after the next change.
+            drop(settings.wish().await);
+            loaded.clone_from(&current);
+        }
+        previous = current;
+    }
+}
+
+/// The versions of the files, and of the files in the directories.
+fn versions(paths: &[PathBuf]) -> Versions {
+    let files = |path: &Path| match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
+        Err(_no_directory) => vec![path.to_owned()],
+    };
+    let version = |path: PathBuf| {
+        let file = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
+        Some((
+            path,
+            (file.ino(), file.size(), file.ctime(), file.ctime_nsec()),
+        ))
+    };
+    // A log file in a configuration directory would cause a reload after every reload.
+    let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+    paths
+        .iter()
+        .flat_map(|path| files(path))
+        .filter(|path| !is_log(path))
+        .filter_map(version)
+        .collect()
+}
