@@ -26,11 +26,7 @@ const CHILD_FAILED: u8 = 2;
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(super) struct Lock {
     /// Prefix of the lock's key, then the program and its arguments
-    #[arg(
-        value_name = "PREFIX PROGRAM",
-        trailing_var_arg = true,
-        allow_hyphen_values = true
-    )]
+    #[arg(value_name = "PREFIX PROGRAM")]
     args: Vec<String>,
 
     /// Exit with 2 if the program fails
