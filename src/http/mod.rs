@@ -47,7 +47,7 @@ pub(crate) use metrics::Metrics;
 pub(crate) use node::OWN_ADDRESS;
 pub use node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
-    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotChunks, Stats,
+    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
 pub use operator_shape::AbandonedJson;
 pub use server::{Api, serve};

@@ -176,8 +176,8 @@ pub struct SavedSnapshot {
     pub last_contact_ms: u64,
 }
 
-/// The archive of a snapshot, as it arrives from the server.
-pub type SnapshotChunks = BoxStream<'static, Result<Bytes, NodeError>>;
+/// A snapshot, with its archive as it arrives from the server.
+pub type SnapshotDownload = (SavedSnapshot, BoxStream<'static, Result<Bytes, NodeError>>);
 
 /// Groups of values by name, as `info` prints them.
 pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
@@ -243,7 +243,7 @@ pub trait Node: Send + Sync + 'static {
     fn save_snapshot(
         &self,
         _consistency: Consistency,
-    ) -> BoxFuture<'_, Result<(SavedSnapshot, SnapshotChunks), NodeError>> {
+    ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
         let text = "this agent does not support snapshots".to_owned();
         Box::pin(async { Err(NodeError::Failed(text)) })
     }

@@ -94,7 +94,7 @@ impl Table {
 
     /// All registrations that are needed, by service; the checks of the node come first.
     fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
-        let mut groups: BTreeMap<&str, (Registration, Vec<Mark>)> = BTreeMap::new();
+        let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
         let services = services.filter(|(_, row)| !row.stamp.is_synced());
         for (id, row) in services.take(SERVICES_MAX) {

@@ -15,13 +15,16 @@ pub(super) const CHECKS: &str = "checks";
 /// Directory of the latest states of TTL checks.
 pub(super) const STATES: &str = "checks/state";
 
+/// Names and contents.
+type Files = Vec<(String, Vec<u8>)>;
+
 /// The data directory, as far as this module needs it.
 pub trait Keeper: Send + Sync + 'static {
     /// Writes or removes files in this order. Each file is replaced atomically.
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>>;
 
     /// The names and contents of the files in a directory.
-    fn kept(&self, folder: &'static str) -> BoxFuture<'_, Result<Vec<(String, Vec<u8>)>, String>>;
+    fn kept(&self, folder: &'static str) -> BoxFuture<'_, Result<Files, String>>;
 
     /// The wall clock, in milliseconds since 1970.
     fn now_ms(&self) -> u64;

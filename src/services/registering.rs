@@ -163,8 +163,8 @@ impl Services {
         }
         let check = maintenance(service, reason);
         let id = check.id.clone();
-        let is_in = self.read(|table| table.checks.contains_key(&id));
-        if is_in == is_on {
+        let exists = self.read(|table| table.checks.contains_key(&id));
+        if exists == is_on {
             return Ok(());
         }
         info!(target: "agent", service, is_on, "maintenance mode");

@@ -37,26 +37,24 @@ impl Services {
         let (mut old_services, mut old_checks) = self.read(own);
         let mut overridden = Vec::new();
         self.change(|table, at| {
-            let with_checks = services.into_iter().map(|it| (Some(it.service), it.checks));
-            let all = with_checks.chain(checks.into_iter().map(|check| (None, vec![check])));
-            for (service, checks) in all {
-                if let Some(service) = service {
-                    if !old_services.remove(&service.id) {
-                        overridden.push(FileChange::no_service(&service.id));
-                    }
-                    table.set_service(service, Origin::File);
+            let mut of_services = Vec::new();
+            for ServiceDefinition { service, checks, .. } in services {
+                if !old_services.remove(&service.id) {
+                    overridden.push(FileChange::no_service(&service.id));
                 }
-                for check in checks {
-                    if !old_checks.remove(&check.id) {
-                        overridden.extend(FileChange::no_check(&check.id));
-                    }
-                    let service = &check.service_id;
-                    if !service.is_empty() && !table.services.contains_key(service) {
-                        warn!(target: "agent", check = check.id, service, "check of no service left out");
-                        continue;
-                    }
-                    table.set_check(check.check(), Some(check), Origin::File, at);
+                table.set_service(service, Origin::File);
+                of_services.extend(checks);
+            }
+            for check in of_services.into_iter().chain(checks) {
+                if !old_checks.remove(&check.id) {
+                    overridden.extend(FileChange::no_check(&check.id));
                 }
+                let service = &check.service_id;
+                if !service.is_empty() && !table.services.contains_key(service) {
+                    warn!(target: "agent", check = check.id, service, "check of no service left out");
+                    continue;
+                }
+                table.set_check(check.check(), Some(check), Origin::File, at);
             }
             for id in &old_checks {
                 table.remove_check(id, at);
@@ -160,8 +158,8 @@ impl Services {
         let state = states.iter().find(|state| text(state, "CheckID") == id)?;
         let expires = state.get("Expires").and_then(Value::as_u64)?;
         let holds = self.0.keeper.now_ms() / 1000 < expires;
-        let status = text(state, "Status").parse().ok()?;
-        holds.then(|| (status, text(state, "Output")))
+        let health = text(state, "Status").parse().ok()?;
+        holds.then(|| (health, text(state, "Output")))
     }
 
     /// The files in a directory that can be parsed. Others, such as a file that a crash left
@@ -183,7 +181,7 @@ impl Services {
             match found {
                 Ok(found) => all.push(found),
                 Err(error) => {
-                    warn!(target: "agent", %error, folder, file, "registration not restored")
+                    warn!(target: "agent", %error, folder, file, "registration not restored");
                 }
             }
         }

@@ -31,6 +31,9 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// can help.
 const REFUSED_AFTER: Duration = Duration::from_secs(15);
 
+/// An index, and the entry of a node if it has one.
+type IndexedNode = (u64, Option<NodeItems>);
+
 /// The servers, as far as this module needs them.
 pub trait Catalogue: Send + Sync + 'static {
     /// This node as it should be in the catalogue.
@@ -48,7 +51,7 @@ pub trait Catalogue: Send + Sync + 'static {
         &self,
         node: String,
         newer_than: Option<u64>,
-    ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>>;
+    ) -> BoxFuture<'_, Result<IndexedNode, String>>;
 
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
@@ -137,7 +140,7 @@ impl Services {
             }
             let wish = *wishes.borrow_and_update();
             let outcome = self.round(catalogue, &mut memory).await;
-            self.tell(&outcome, &mut memory);
+            Self::tell(&outcome, &mut memory);
             if outcome.is_err() {
                 // Whoever came meanwhile would only wait as long again.
                 let wish = *wishes.borrow_and_update();
@@ -149,9 +152,7 @@ impl Services {
             let compare_at = memory.compare_at.unwrap_or_else(Instant::now);
             let has_work = async {
                 while memory.waits_for_upgrade || self.read(Table::is_synced) {
-                    if changes.changed().await.is_err() {
-                        return std::future::pending().await;
-                    }
+                    let _self_holds_the_sender = changes.changed().await;
                 }
             };
             tokio::select! {
@@ -182,7 +183,7 @@ impl Services {
         self.0.progress.send_replace(progress);
     }
 
-    fn tell(&self, outcome: &Result<(), String>, memory: &mut Memory) {
+    fn tell(outcome: &Result<(), String>, memory: &mut Memory) {
         match outcome {
             Ok(()) => memory.last_error = None,
             Err(error) if memory.last_error.as_ref() == Some(error) => {}

@@ -12,6 +12,9 @@ use super::{Catalogue, FileChange, Keeper, Rules, Services};
 use crate::state::{Answer, Applied, Command, NodeInfo, NodeItems, Query, State};
 use crate::types::NodeId;
 
+/// Contents by folder and name.
+type Files = BTreeMap<(String, String), Vec<u8>>;
+
 /// Rules that allow every check to run.
 pub(super) const RULES: Rules = Rules {
     output_defer: Duration::from_mins(5),
@@ -24,7 +27,7 @@ pub(super) const RULES: Rules = Rules {
 /// Files by directory and name.
 #[derive(Debug, Default)]
 pub(super) struct MemoryKeeper {
-    pub(super) files: Mutex<BTreeMap<(String, String), Vec<u8>>>,
+    pub(super) files: Mutex<Files>,
     pub(super) now_ms: Mutex<u64>,
 }
 

@@ -14,7 +14,7 @@ use crate::agent::running::register;
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::http::{
     Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
-    RaftConfiguration, Read, SavedSnapshot, SnapshotChunks,
+    RaftConfiguration, Read, SnapshotDownload,
 };
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
@@ -159,7 +159,7 @@ impl Node for AgentNode {
     fn save_snapshot(
         &self,
         consistency: Consistency,
-    ) -> BoxFuture<'_, Result<(SavedSnapshot, SnapshotChunks), NodeError>> {
+    ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
         super::snapshot::save(Arc::clone(&self.parts), consistency).boxed()
     }
 

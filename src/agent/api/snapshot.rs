@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
-use crate::http::{Consistency, NodeError, SavedSnapshot, SnapshotChunks};
+use crate::http::{Consistency, NodeError, SnapshotDownload};
 
 /// Time limit for one chunk. Chosen: the first one waits until the largest state is compressed.
 const CHUNK_WITHIN: Duration = Duration::from_mins(2);
@@ -18,7 +18,7 @@ const CHUNK_WITHIN: Duration = Duration::from_mins(2);
 pub(super) async fn save(
     parts: Arc<Parts>,
     consistency: Consistency,
-) -> Result<(SavedSnapshot, SnapshotChunks), NodeError> {
+) -> Result<SnapshotDownload, NodeError> {
     if upgrade::has_older(&parts.gossip.members()) {
         let text = "servers of version 0.1 cannot save snapshots; upgrade them first";
         return Err(NodeError::Failed(text.to_owned()));

@@ -11,6 +11,7 @@ use crate::telemetry::series::until_next_interval;
 const DATAGRAM_BYTES: usize = 1_400;
 
 /// Sends for ever. Returns immediately if no server is configured.
+#[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 pub(crate) async fn run(node: impl Node) {
     let to = node.telemetry();
     if to.statsd.is_none() && to.dogstatsd.is_none() {

@@ -27,20 +27,26 @@ fn web(node: &str, id: &str, status: &str) -> Value {
     })
 }
 
-#[tokio::test]
-async fn a_registered_service_is_found_in_every_list() {
+fn ids(list: &Value, pointer: &str) -> Vec<String> {
+    let list = list.as_array().unwrap();
+    let id = |one: &Value| one.pointer(pointer).unwrap().as_str().unwrap().to_owned();
+    list.iter().map(id).collect()
+}
+
+async fn with_two_instances() -> Served {
     let served = serve_fake().await;
     for (id, status) in [("w1", "passing"), ("w2", "critical")] {
         let answer = write(&served, "PUT /v1/catalog/register", &web("ext", id, status)).await;
         assert_eq!(answer, (200, "true".to_owned()));
     }
+    served
+}
+
+#[tokio::test]
+async fn a_registered_service_is_found_in_every_list() {
+    let served = with_two_instances().await;
     let services = json_of(&served, "/v1/catalog/services").await;
     assert_eq!(services, json!({"web": ["v1", "w1", "w2"]}));
-    let ids = |list: Value, pointer: &str| -> Vec<String> {
-        let list = list.as_array().unwrap().clone();
-        let id = |one: &Value| one.pointer(pointer).unwrap().as_str().unwrap().to_owned();
-        list.iter().map(id).collect()
-    };
     for (target, pointer, wanted) in [
         ("/v1/catalog/service/WEB", "/ServiceID", vec!["w1", "w2"]),
         (
@@ -82,11 +88,16 @@ async fn a_registered_service_is_found_in_every_list() {
         ),
     ] {
         assert_eq!(
-            ids(json_of(&served, target).await, pointer),
+            ids(&json_of(&served, target).await, pointer),
             wanted,
             "{target}"
         );
     }
+}
+
+#[tokio::test]
+async fn an_instance_shows_its_node_and_checks_and_takes_the_checks_with_it() {
+    let served = with_two_instances().await;
     let instance = &json_of(&served, "/v1/health/service/web").await[0];
     assert_eq!(
         instance["Node"]["ID"], "",
@@ -100,7 +111,7 @@ async fn a_registered_service_is_found_in_every_list() {
     let gone = json!({"Node": "ext", "ServiceID": "w1"});
     write(&served, "PUT /v1/catalog/deregister", &gone).await;
     let left = json_of(&served, "/v1/health/node/ext").await;
-    assert_eq!(ids(left, "/CheckID"), ["c-w2"]);
+    assert_eq!(ids(&left, "/CheckID"), ["c-w2"]);
 }
 
 #[tokio::test]
@@ -296,10 +307,7 @@ async fn the_page_gets_services_with_their_health_and_a_node_with_all_that_is_on
 
 #[tokio::test]
 async fn filters_reach_into_lists_and_omitted_fields_and_node_meta_selects_checks() {
-    let served = serve_fake().await;
-    for (id, status) in [("w1", "passing"), ("w2", "critical")] {
-        write(&served, "PUT /v1/catalog/register", &web("ext", id, status)).await;
-    }
+    let served = with_two_instances().await;
     for (target, count) in [
         ("health/service/web?filter=Checks.Status==passing", 1),
         ("health/service/web?filter=Service.Kind==``", 2),

@@ -52,11 +52,9 @@ pub(in crate::http) fn service(
             let wait = ask.params.read(Query::Events, ask.draw)?.wait;
             let mut changes = services.changes();
             let other = async {
-                while look().is_some_and(|(_, hash)| hash == known) {
-                    if changes.changed().await.is_err() {
-                        return;
-                    }
-                }
+                while look().is_some_and(|(_, hash)| hash == known)
+                    && changes.changed().await.is_ok()
+                {}
             };
             // After a timeout, the answer is the current service.
             let waiting = tokio::time::timeout(wait, other);

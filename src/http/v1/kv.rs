@@ -111,9 +111,11 @@ async fn put(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
     write(behind, command, &params).await
 }
 
-/// The session that acquires or releases the lock, and whether it releases it. A request may have
-/// only one condition.
-fn lock(params: &Params) -> Result<Option<(SessionId, bool)>, Refusal> {
+/// The session that acquires or releases the lock, and whether it releases it.
+type Lock = (SessionId, bool);
+
+/// The lock in a request, which may have only one condition.
+fn lock(params: &Params) -> Result<Option<Lock>, Refusal> {
     let conditions = ["cas", "acquire", "release"];
     if conditions.iter().filter(|name| params.has(name)).count() > 1 {
         let text = format!("Conflicting flags: {}", params.sorted());

@@ -18,7 +18,8 @@ use crate::http::reply::{Refusal, Reply};
 const SECONDS_MAX: u64 = 600;
 
 /// Names with their values. Readers add up the values of equal names.
-type Samples = Vec<(String, u64)>;
+type Samples = Vec<Sample>;
+type Sample = (String, u64);
 
 /// Serves the profile that the path names.
 pub(in crate::http) fn serve(
@@ -77,7 +78,7 @@ pub(in crate::http) fn serve(
 }
 
 /// The name of each thread, and the nanoseconds that it has run, by its id.
-fn threads() -> io::Result<BTreeMap<std::ffi::OsString, (String, u64)>> {
+fn threads() -> io::Result<BTreeMap<std::ffi::OsString, Sample>> {
     let threads = fs::read_dir("/proc/self/task")?
         .flatten()
         .filter_map(|task| {

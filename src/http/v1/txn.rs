@@ -170,7 +170,7 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
 
 /// An unsigned 64-bit number.
 fn flags(kv: &mut Loose) -> Result<u64, Refusal> {
-    let flags = kv.take("Flags").unwrap_or(Value::from(0));
+    let flags = kv.take("Flags").unwrap_or_else(|| 0.into());
     let wrong = || Refusal::decode(&"KV.Flags: a whole number is expected");
     flags.as_u64().ok_or_else(wrong)
 }

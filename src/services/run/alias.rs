@@ -13,6 +13,7 @@ use crate::state::NodeItems;
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// Follows a service of a node, or the node alone, by what the catalogue has of it. Never ends.
+#[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 pub(super) async fn follow(
     services: &Services,
     run: u64,

@@ -127,6 +127,7 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
 }
 
 /// Runs one check again and again.
+#[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means: Arc<Means>) {
     if let Probe::Alias { node, service } = &check.probe {
         return alias::follow(
