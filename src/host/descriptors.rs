@@ -7,6 +7,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::LogLimiter;
+
 /// The descriptors are split three ways: the API, incoming connections from other agents, and
 /// everything that must never run short (gossip, outgoing connections and files).
 const PARTS: u64 = 3;
@@ -40,22 +42,20 @@ fn share(descriptors: Option<u64>) -> usize {
 }
 
 /// Counts a port's failed accepts, to rate-limit their log lines.
-#[derive(Debug, Default)]
-pub struct Refused {
-    told: Option<Instant>,
-    count: u64,
+#[derive(Debug)]
+pub struct Refused(LogLimiter<()>);
+
+impl Default for Refused {
+    fn default() -> Self {
+        Self(LogLimiter::every(SILENCE))
+    }
 }
 
 impl Refused {
     /// Counts a failure. If it is time to log (at the first failure, then at most every 10 s),
     /// returns the number of failures since the last report.
     pub fn tell(&mut self) -> Option<u64> {
-        self.count += 1;
-        if self.told.is_some_and(|told| told.elapsed() < SILENCE) {
-            return None;
-        }
-        self.told = Some(Instant::now());
-        Some(std::mem::take(&mut self.count))
+        self.0.allow((), Instant::now())
     }
 }
 

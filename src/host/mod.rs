@@ -5,6 +5,7 @@
 //! randomness are not part of it: timers are tokio's, whose clock a test can pause.
 
 mod descriptors;
+mod log_limit;
 mod real;
 mod regular;
 mod store;
@@ -19,6 +20,7 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
+pub(crate) use log_limit::{LogLimiter, Refusal};
 pub use real::Real;
 pub use regular::open_regular;
 pub use store::{Storage, Store};

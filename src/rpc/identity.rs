@@ -6,20 +6,14 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::host::{LogLimiter, Refusal};
 use crate::tls::Tls;
-use crate::types::{ClusterId, Datacenter, NodeId, NodeName};
-
-/// How often a continuing conflict is logged.
-const TELL_INTERVAL: Duration = Duration::from_mins(1);
-
-/// How many different conflicts are logged per interval.
-const TOLD_MAX: usize = 16;
+use crate::types::{ClusterId, Datacenter, NodeId, NodeName, Reason};
 
 /// The identity that an agent sends in its hello.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,12 +96,9 @@ pub struct Identity {
     generation: u64,
     cluster: watch::Receiver<Option<ClusterId>>,
     conflicts: Arc<watch::Sender<Conflicts>>,
-    told: Arc<Mutex<Told>>,
+    log: Arc<Mutex<LogLimiter<NodeId>>>,
     tls: Tls,
 }
-
-/// Which conflicts were logged, and when.
-type Told = Vec<(NodeId, Option<ClusterId>, Instant)>;
 
 impl Identity {
     /// An identity whose cluster is read afresh for every frame.
@@ -124,7 +115,7 @@ impl Identity {
             generation: 0,
             cluster,
             conflicts: Arc::new(watch::Sender::new(Conflicts::default())),
-            told: Arc::default(),
+            log: Arc::default(),
             tls: Tls::default(),
         }
     }
@@ -204,32 +195,20 @@ impl Identity {
             },
             addr: remote.addr,
         });
-        let mut count = 0;
         self.conflicts.send_modify(|conflicts| {
             conflicts.count = conflicts.count.saturating_add(1);
             conflicts.last = Some(Arc::clone(&conflict));
-            count = conflicts.count;
         });
-        if self.may_tell(&conflict.other, Instant::now()) {
-            let code = "cluster-conflict";
-            tracing::warn!(code, %conflict, count, "refused an agent of another cluster");
-        }
-        conflict
-    }
-
-    /// Whether to log a conflict with this agent: once a minute per agent, for a limited number of
-    /// agents.
-    fn may_tell(&self, other: &Party, now: Instant) -> bool {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        told.retain(|(_, _, at)| now.saturating_duration_since(*at) < TELL_INTERVAL);
-        let is_told = |(node_id, cluster, _): &(NodeId, Option<ClusterId>, Instant)| {
-            (*node_id, *cluster) == (other.node_id, other.cluster)
+        let refusal = Refusal {
+            what: "refused an agent of another cluster",
+            node: Some(remote.party.name.as_str()),
+            addr: remote.addr,
+            reason: Reason::ClusterConflict.code(),
+            error: &conflict,
         };
-        if told.iter().any(is_told) || told.len() >= TOLD_MAX {
-            return false;
-        }
-        told.push((other.node_id, other.cluster, now));
-        true
+        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        refusal.log(&mut log, remote.party.node_id, Instant::now());
+        conflict
     }
 }
 
@@ -273,23 +252,6 @@ mod tests {
             let got = identity(own).admit(&remote(), other.map(ClusterId::new));
             assert_eq!(got.is_ok(), admitted, "{own:?} {other:?}");
         }
-    }
-
-    #[test]
-    fn a_conflict_that_goes_on_is_a_line_once_a_minute_and_a_flood_of_them_is_bounded() {
-        let identity = identity(Some(7));
-        let start = Instant::now();
-        let other = |node_id| Party {
-            node_id: NodeId::new(node_id),
-            ..remote().party
-        };
-        let told: Vec<u64> = (0..150)
-            .filter(|s| identity.may_tell(&other(2), start + Duration::from_secs(*s)))
-            .collect();
-        assert_eq!(told, [0, 60, 120]);
-        let later = start + Duration::from_hours(1);
-        let told = (0..1_000).filter(|n| identity.may_tell(&other(*n), later));
-        assert_eq!(told.count(), TOLD_MAX);
     }
 
     #[test]

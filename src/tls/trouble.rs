@@ -7,13 +7,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Fault;
+use crate::host::{LogLimiter, Refusal};
+use crate::types::Reason;
 
 /// How many faults are kept. The oldest is dropped first.
 const KEPT_MAX: usize = 64;
-/// How often a continuing fault is logged.
-const TELL_INTERVAL: Duration = Duration::from_mins(1);
-/// How many different faults are logged per interval.
-const TOLD_MAX: usize = 16;
 
 /// A connection that failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,11 +28,11 @@ pub struct Trouble {
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
     kept: Mutex<Vec<Trouble>>,
-    told: Mutex<Vec<Told>>,
+    log: Mutex<LogLimiter<LogKey>>,
 }
 
-/// A logged fault: the remote IP, whether the connection was incoming, the fault, and the time.
-type Told = (IpAddr, bool, Fault, Instant);
+/// The peer, whether it was the caller, and the fault.
+type LogKey = (IpAddr, bool, Fault);
 
 impl Troubles {
     pub(super) fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
@@ -52,14 +50,22 @@ impl Troubles {
                 at: now,
             });
         }
-        if self.may_tell(addr.ip(), is_caller, fault, now) {
-            let reason = "tls-mismatch";
-            if is_caller {
-                tracing::warn!(target: "agent.tls", reason, %addr, error = %fault, "incoming TLS failed");
+        let refusal = Refusal {
+            what: if is_caller {
+                "incoming TLS failed"
             } else {
-                tracing::warn!(target: "agent.tls", reason, %addr, error = %fault, "outgoing TLS failed");
-            }
-        }
+                "outgoing TLS failed"
+            },
+            node: None,
+            addr,
+            reason: Reason::TlsMismatch.code(),
+            error: fault,
+        };
+        refusal.log(
+            &mut lock(&self.log),
+            (addr.ip(), is_caller, fault.clone()),
+            now,
+        );
     }
 
     /// Clears the fault of outgoing connections to this address.
@@ -71,18 +77,6 @@ impl Troubles {
         let kept = lock(&self.kept);
         let fresh = kept.iter().rev().filter(|one| one.at.elapsed() < time);
         fresh.cloned().collect()
-    }
-
-    fn may_tell(&self, ip: IpAddr, is_caller: bool, fault: &Fault, now: Instant) -> bool {
-        let mut told = lock(&self.told);
-        told.retain(|(.., at)| now.saturating_duration_since(*at) < TELL_INTERVAL);
-        let is_told =
-            |(of, called, last, _): &Told| (*of, *called) == (ip, is_caller) && last == fault;
-        if told.iter().any(is_told) || told.len() >= TOLD_MAX {
-            return false;
-        }
-        told.push((ip, is_caller, fault.clone(), now));
-        true
     }
 }
 

@@ -1,0 +1,112 @@
+//! Keeps an event that repeats, such as a refused peer, from flooding the log.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The most different keys that get a line within one interval. Chosen: enough to name every server
+/// of a misconfigured cluster, and few enough that a port scan does not fill the log.
+const KEYS_MAX: usize = 16;
+
+/// Allows one log line per key and interval, by default one per minute.
+#[derive(Debug)]
+pub(crate) struct LogLimiter<K> {
+    interval: Duration,
+    logged: Vec<Logged<K>>,
+}
+
+#[derive(Debug)]
+struct Logged<K> {
+    key: K,
+    at: Instant,
+    events_since: u64,
+}
+
+impl<K: PartialEq> Default for LogLimiter<K> {
+    fn default() -> Self {
+        Self::every(Duration::from_mins(1))
+    }
+}
+
+impl<K: PartialEq> LogLimiter<K> {
+    pub(crate) const fn every(interval: Duration) -> Self {
+        let logged = Vec::new();
+        Self { interval, logged }
+    }
+
+    /// Counts an event. If a line is due, returns the number of events since the last line.
+    pub(crate) fn allow(&mut self, key: K, now: Instant) -> Option<u64> {
+        let is_recent = |at| now.saturating_duration_since(at) < self.interval;
+        if let Some(logged) = self.logged.iter_mut().find(|logged| logged.key == key) {
+            logged.events_since = logged.events_since.saturating_add(1);
+            if is_recent(logged.at) {
+                return None;
+            }
+            logged.at = now;
+            return Some(std::mem::take(&mut logged.events_since));
+        }
+        if self.logged.len() >= KEYS_MAX {
+            let expired = self.logged.iter().position(|old| !is_recent(old.at))?;
+            self.logged.swap_remove(expired);
+        }
+        self.logged.push(Logged {
+            key,
+            at: now,
+            events_since: 0,
+        });
+        Some(1)
+    }
+}
+
+/// This agent refused another one, or was refused by it: in gossip, on the server port or by TLS.
+pub(crate) struct Refusal<'a> {
+    /// What happened, such as `gossip encryption key mismatch`.
+    pub(crate) what: &'static str,
+    /// The name of the other agent, if it is known.
+    pub(crate) node: Option<&'a str>,
+    pub(crate) addr: SocketAddr,
+    /// The stable reason code.
+    pub(crate) reason: &'static str,
+    pub(crate) error: &'a dyn fmt::Display,
+}
+
+impl Refusal<'_> {
+    /// Logs a warning, unless a refusal with the same key was logged recently.
+    pub(crate) fn log<K: PartialEq>(self, limiter: &mut LogLimiter<K>, key: K, now: Instant) {
+        let Self {
+            what,
+            node,
+            addr,
+            reason,
+            error,
+        } = self;
+        if let Some(count) = limiter.allow(key, now) {
+            tracing::warn!(target: "agent", node, %addr, reason, %error, count, "{what}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_event_is_logged_once_a_minute_with_its_count() {
+        let (mut limiter, start) = (LogLimiter::default(), Instant::now());
+        let line = |s| Some((s, limiter.allow("a", start + Duration::from_secs(s))?));
+        let lines: Vec<_> = (0..150).filter_map(line).collect();
+        assert_eq!(lines, [(0, 1), (60, 60), (120, 60)]);
+    }
+
+    #[test]
+    fn a_flood_of_different_events_gets_sixteen_lines_a_minute() {
+        let (mut limiter, start) = (LogLimiter::default(), Instant::now());
+        for minute in 0..3 {
+            let now = start + Duration::from_mins(minute);
+            let lines = (0..1_000).filter_map(|n| limiter.allow((minute, n), now));
+            assert_eq!(lines.count(), 16);
+        }
+    }
+}
