@@ -1,4 +1,4 @@
-//! What the room is started with.
+//! The settings of gossip.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,23 +16,22 @@ pub struct GossipConfig {
     /// Where to listen, over UDP and TCP; port 8301 by default in the agent. Port 0 takes any
     /// port that is free for both.
     pub bind: SocketAddr,
-    /// What this agent says of itself. Its `gossip_addr` is the address that others are told; a
-    /// port of 0 in it is replaced by the port that is listened on.
+    /// This agent's announcement. `gossip_addr` is the advertised address; a port of 0 in it is
+    /// replaced by the bound port.
     pub announcement: Announcement,
-    /// The key that all members share, and those that are accepted beside it. Without one,
-    /// datagrams and streams are plain.
+    /// The encryption keys; `None` for unencrypted gossip.
     pub keys: Option<Keys>,
-    /// Where others were in this agent's last life: one of them that speaks from elsewhere is
-    /// believed once it was asked for there. Default nobody.
+    /// The addresses of members before this agent restarted. If one of them appears at another
+    /// address, its old address is checked first.
     pub homes: Vec<(NodeId, SocketAddr)>,
-    /// Whether the agent, while it is blank, lets what others say of a cluster wait until
-    /// [`Gossip::open`](super::Gossip::open): its own sources come first. Default no.
+    /// Whether a blank agent defers callers from a cluster until
+    /// [`Gossip::open`](super::Gossip::open), so that its own join sources come first.
     pub is_reserved: bool,
-    /// Times.
+    /// Intervals and timeouts.
     pub tuning: Tuning,
 }
 
-/// The times of the protocol. The defaults are for a local network.
+/// The intervals and timeouts of the protocol. The defaults are for a local network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tuning {
     /// How often one member is probed. Default 1 s (memberlist's `ProbeInterval`). Smaller finds
@@ -41,22 +40,19 @@ pub struct Tuning {
     /// How long a direct probe may take before others are asked to probe too; shorter than the
     /// period. Default 500 ms (memberlist's `ProbeTimeout`).
     pub probe_timeout: Duration,
-    /// How long a suspect member whose host does not answer has to speak up before it is declared
-    /// failed, in a pool of up to 64; grows with the logarithm of the size, and with how slow this
-    /// agent is itself. Default 2 s: half of memberlist's, since the suspect is called and asked
-    /// over TCP in that time, so that lost datagrams are no failure.
+    /// The suspicion timeout for a member whose host is unreachable. It grows beyond 64 members,
+    /// and while this agent is overloaded. Default 2 s: half of memberlist's, because the suspect
+    /// is also pinged and checked over TCP.
     pub suspicion: Duration,
-    /// How long such a question over TCP may take. Default 1 s.
+    /// The timeout of one check over TCP. Default 1 s.
     pub confirmation: Duration,
-    /// How long a suspect has whose host takes streams while it says nothing itself, as that of a
-    /// process that stands still. Default 7 s: a pause of five is survived with room for two
-    /// probes, and who never goes on is failed within ten.
+    /// The suspicion timeout for a member that accepts connections but does not answer. Default 7
+    /// s: a process survives a pause of 5 s, and one that hangs has failed within 10 s.
     pub hung: Duration,
     /// How often the whole list is exchanged with a random member, in a pool of up to 32; grows
     /// with the logarithm of the size. Default 30 s (memberlist's `PushPullInterval`).
     pub push_pull: Duration,
-    /// How long a failed member stays in the list. Default 72 h (Consul's `reconnect_timeout`, agent
-    /// reference, 1.8).
+    /// How long a failed member stays in the list. Default 72 h (Consul's `reconnect_timeout`).
     pub failed_kept: Duration,
     /// How long a join of one address may take, all steps together. Default 10 s (memberlist's
     /// `TCPTimeout`).

@@ -1,8 +1,7 @@
-//! Why a member or a word about it is refused, in words that both sides can show.
+//! Why a member is refused.
 //!
-//! A conflict is a value: the rules in `table` find it, an exchange carries it to the other side,
-//! the agent reads it as the reason why it does not join. Texts are Consul's where it has one
-//! (agent reference, 1.6).
+//! The rules in `table` find a conflict, a push/pull carries it to the other side, and the agent
+//! reports it as the reason why it cannot join. The texts are Consul's where it has one.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -19,16 +18,16 @@ pub enum ConflictKind {
     Cluster,
     /// This agent is blank, and its list already holds a member of another cluster.
     AmbiguousCluster,
-    /// Two live agents, or two names, go by one node id.
+    /// Two live agents have the same node id.
     NodeId,
-    /// Two live members go by one name.
+    /// Two live members have the same name.
     NodeName,
     /// They are in different datacenters.
     Datacenter,
 }
 
 impl ConflictKind {
-    /// The reason that it is for whoever is refused.
+    /// The reason that the refused agent reports.
     pub const fn reason(self) -> Reason {
         match self {
             Self::Cluster => Reason::ClusterConflict,
@@ -58,12 +57,12 @@ pub struct Party {
     pub datacenter: Option<Datacenter>,
     /// Its cluster; none while it is blank, or when only a datagram's tag was seen.
     pub cluster: Option<ClusterId>,
-    /// Which of its lives it is; unknown when only a datagram was seen.
+    /// The generation of its process; unknown when only a datagram was seen.
     pub generation: Option<u64>,
 }
 
 impl Party {
-    /// Somebody of whom nothing but the address is known.
+    /// An agent of which only the address is known.
     pub(crate) const fn unknown(addr: SocketAddr) -> Self {
         Self {
             addr,
@@ -97,7 +96,7 @@ impl From<&Announcement> for Party {
     }
 }
 
-/// The name in quotes, or the address of one whose name is not known.
+/// The name in quotes, or the address if the name is unknown.
 impl fmt::Display for Party {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {
@@ -107,34 +106,33 @@ impl fmt::Display for Party {
     }
 }
 
-/// Who said no to this agent.
+/// The member that refused this agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefusedBy {
-    /// The very member that the conflict is with: it lives, for it answered.
+    /// The other party of the conflict, which is therefore alive.
     Other,
-    /// A third one, to whom the member that the conflict is with is known.
+    /// A third member, which has the other party in its list.
     Third,
 }
 
-/// A refusal and the two that it is about.
+/// A refusal and its two parties.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
     /// What they disagree about.
     pub kind: ConflictKind,
     /// The agent that found the conflict, or the member it already had in its list.
     pub ours: Party,
-    /// The one that was refused.
+    /// The agent that was refused.
     pub theirs: Party,
-    /// `ours` is the very agent that found the conflict.
+    /// Whether `ours` is the agent that found the conflict.
     pub own: bool,
-    /// Who refused this agent; none if this agent was the one to refuse. Not sent: each side
-    /// knows its own.
+    /// The member that refused this agent; `None` if this agent refused. Not sent on the wire.
     #[serde(skip)]
     pub refused_by: Option<RefusedBy>,
 }
 
 impl Conflict {
-    /// The conflict as the one that was refused sees it: the refusal names it as `theirs`.
+    /// The conflict from the view of the refused agent, which the sender called `theirs`.
     pub(crate) fn seen_from_the_refused(self) -> Self {
         Self {
             kind: self.kind,
@@ -149,21 +147,20 @@ impl Conflict {
         }
     }
 
-    /// Says whether the other is the same disagreement between the same two. One of which only the
-    /// address is known is whoever is known at that address.
+    /// Whether both have the same kind and parties. An unknown node id matches any node id.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let key = |c: &Self| (c.kind, c.ours.addr, c.theirs.addr);
         let (mine, theirs) = (self.theirs.node_id, other.theirs.node_id);
         key(self) == key(other) && (mine == theirs || mine.is_none() || theirs.is_none())
     }
 
-    /// Says whether it names the other, and not only an address.
+    /// Whether more than the address of the other party is known.
     pub(crate) const fn is_named(&self) -> bool {
         self.theirs.node_id.is_some()
     }
 
     fn fmt_clusters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Only an address may be known of the other; of oneself it is known to be blank.
+        // If only a datagram was seen, the cluster id is unknown rather than absent.
         let name = |cluster: Option<ClusterId>, party: &Party| match cluster {
             Some(id) => format!("cluster {id}"),
             None if party.node_id.is_some() => String::from("no cluster yet"),
@@ -191,7 +188,7 @@ impl Conflict {
         }
     }
 
-    /// Consul's line, and the node ids, by which the two of one name are told apart.
+    /// Consul's text, and the node ids that tell the two members apart.
     fn fmt_names(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.theirs.name.as_ref().map_or("", NodeName::as_str);
         let (mine, theirs) = (self.ours.addr, self.theirs.addr);
@@ -217,7 +214,7 @@ impl Conflict {
     }
 }
 
-/// The text of Consul, extended by what it leaves out: who, where, which cluster.
+/// Consul's text, extended by names, addresses and clusters.
 impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {

@@ -1,5 +1,4 @@
-//! The last conflicts, for the report: each once, with its count, and shown no more often than a
-//! reader can use.
+//! The recent conflicts with their counts, from which the agent explains why it cannot join.
 
 use std::time::Duration;
 
@@ -7,22 +6,18 @@ use tokio::time::Instant;
 
 use super::conflict::{Conflict, RefusedBy};
 
-/// How many different conflicts are remembered; the one seen longest ago makes room.
+/// How many conflicts are remembered. The least recently seen one is dropped first.
 const REMEMBERED_MAX: usize = 16;
 
-/// How often a conflict that goes on is shown again; the reason must be fresh within 10 s on every
-/// agent (design, section 6).
+/// How often a continuing conflict is published again, so that the agent's reason stays current.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How often a conflict that goes on is a line in the log (demand study, P4).
-const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A conflict and how often it came up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenConflict {
     /// The conflict.
     pub conflict: Conflict,
-    /// When it came up first by the word of whoever tells of it now: the other itself, or a third.
+    /// When it was first seen with its current `refused_by`.
     pub first_seen: Instant,
     /// When it came up last.
     pub last_seen: Instant,
@@ -34,16 +29,13 @@ pub struct SeenConflict {
 #[derive(Debug, Default)]
 pub(crate) struct ConflictLog {
     seen: Vec<SeenConflict>,
-    /// When which conflict was a line in the log.
-    logged: Vec<(Conflict, Instant)>,
     has_new: bool,
     published: Option<Instant>,
 }
 
 impl ConflictLog {
-    /// Remembers a conflict, one that names the other in place of one that does not. Gives it back
-    /// if it is time for a line in the log: when it is new, and once a minute while it goes on.
-    pub(crate) fn note(&mut self, conflict: Conflict, now: Instant) -> Option<SeenConflict> {
+    /// Records a conflict. Returns it with the other party's name, if an earlier one had it.
+    pub(crate) fn note(&mut self, conflict: Conflict, now: Instant) -> Conflict {
         let known = self.seen.iter().position(|s| s.conflict.is_same(&conflict));
         let mut seen = match known {
             Some(at) => self.seen.swap_remove(at),
@@ -58,7 +50,8 @@ impl ConflictLog {
         if conflict.is_named() || !seen.conflict.is_named() {
             let told = seen.conflict.refused_by;
             seen.conflict = conflict;
-            // A third one's word does not take back that the other answered for himself.
+            // A refusal by the other party proves that it is alive; a third member's must not hide
+            // that.
             if told == Some(RefusedBy::Other) {
                 seen.conflict.refused_by = told;
             }
@@ -73,33 +66,18 @@ impl ConflictLog {
             self.seen.sort_by_key(|s| std::cmp::Reverse(s.last_seen));
             self.seen.truncate(REMEMBERED_MAX.saturating_sub(1));
         }
-        self.seen.push(seen.clone());
-        self.may_log(&seen.conflict, now).then_some(seen)
+        let conflict = seen.conflict.clone();
+        self.seen.push(seen);
+        conflict
     }
 
-    /// Says whether the one at this conflict's other end is known by name.
+    /// Whether the name of this conflict's other party is known.
     pub(crate) fn is_named(&self, conflict: &Conflict) -> bool {
         let mut same = self.seen.iter().filter(|s| s.conflict.is_same(conflict));
         same.any(|s| s.conflict.is_named())
     }
 
-    /// A flood of different conflicts must not become a flood of lines either: while as many as
-    /// are remembered were logged within the interval, no other is.
-    fn may_log(&mut self, conflict: &Conflict, now: Instant) -> bool {
-        self.logged
-            .retain(|(_, at)| now.saturating_duration_since(*at) < LOG_INTERVAL);
-        let was_logged = self.logged.iter().any(|(logged, _)| {
-            logged.is_same(conflict) && logged.is_named() == conflict.is_named()
-        });
-        if was_logged || self.logged.len() >= REMEMBERED_MAX {
-            return false;
-        }
-        self.logged.push((conflict.clone(), now));
-        true
-    }
-
-    /// The list, if it is time to show it: at once for a new conflict, now and then for one that
-    /// goes on, so that a flood of refused datagrams does not become a flood of lists.
+    /// The list, if it is due: at once after a new conflict, otherwise once a second.
     pub(crate) fn publish(&mut self, now: Instant) -> Option<Vec<SeenConflict>> {
         let is_soon = self
             .published
@@ -112,7 +90,7 @@ impl ConflictLog {
         Some(self.list())
     }
 
-    /// The conflicts, the one seen last first.
+    /// The conflicts, most recent first.
     fn list(&self) -> Vec<SeenConflict> {
         let mut list = self.seen.clone();
         list.sort_by_key(|s| std::cmp::Reverse(s.last_seen));
@@ -138,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_third_one_said_is_first_seen_anew_when_the_other_says_it_himself() {
+    fn first_seen_is_reset_when_the_other_party_confirms_a_conflict() {
         let mut log = ConflictLog::default();
         let start = Instant::now();
         let told = |by| Conflict {
@@ -153,21 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conflict_that_goes_on_is_a_line_once_a_minute() {
-        let mut log = ConflictLog::default();
-        let start = Instant::now();
-        let lines: Vec<u64> = (0..150)
-            .filter(|s| {
-                let now = start + Duration::from_secs(*s);
-                let noted = log.note(conflict(ConflictKind::NodeId, true), now);
-                noted.is_some()
-            })
-            .collect();
-        assert_eq!(lines, [0, 60, 120]);
-    }
-
-    #[test]
-    fn that_the_other_answered_for_himself_is_shown_at_once_and_kept() {
+    fn a_refusal_by_the_other_party_is_shown_at_once_and_kept() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
         let told = |by| Conflict {
@@ -184,19 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_conflicts_is_no_flood_of_lines() {
-        let mut log = ConflictLog::default();
-        let start = Instant::now();
-        let lines = (1..=1_000_u16).filter(|port| {
-            let mut next = conflict(ConflictKind::NodeId, true);
-            next.theirs.addr.set_port(*port);
-            log.note(next, start).is_some()
-        });
-        assert_eq!(lines.count(), REMEMBERED_MAX);
-    }
-
-    #[test]
-    fn a_datagram_of_somebody_whose_name_is_known_counts_as_his() {
+    fn a_datagram_counts_towards_the_named_conflict_at_its_address() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
         let named = conflict(ConflictKind::Cluster, true);

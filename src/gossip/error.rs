@@ -1,5 +1,4 @@
-//! What can go wrong in this room. No error leaves anything half done: a join that failed merged
-//! nothing, a start that failed listens nowhere.
+//! The errors of gossip. A failed join has merged nothing, and a failed start holds no port.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,19 +20,21 @@ pub enum GossipError {
         protocol: &'static str,
         /// The address.
         addr: SocketAddr,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
     /// Others could not reach this agent at the address that it would tell them.
-    #[error("advertising {addr}: nobody can be reached there; set `advertise_addr`")]
+    #[error(
+        "advertising {addr}: other agents cannot connect to this address; set `advertise_addr`"
+    )]
     Advertise {
         /// The address.
         addr: SocketAddr,
     },
-    /// What this agent says of itself does not fit a datagram. The old word stands.
+    /// The announcement does not fit a datagram. The previous one stays in force.
     #[error("announcing {bytes} bytes about this agent, of which {max} fit a datagram")]
     Large {
-        /// Size of the word, in bytes.
+        /// Size of the announcement, in bytes.
         bytes: usize,
         /// The largest size, in bytes.
         max: usize,
@@ -43,7 +44,7 @@ pub enum GossipError {
     Connect {
         /// The address.
         addr: SocketAddr,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
     /// A step took longer than the exchange may.
@@ -54,7 +55,7 @@ pub enum GossipError {
         /// The step, such as `connecting to`.
         step: &'static str,
     },
-    /// The member that was asked for is not there: somebody else has its address.
+    /// Another agent has the address of the member that was called.
     #[error("asking {addr}: another agent is there now")]
     Elsewhere {
         /// The address.
@@ -67,10 +68,10 @@ pub enum GossipError {
         addr: SocketAddr,
         /// What was being done, such as `reading from`.
         operation: &'static str,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
-    /// What answers there does not speak this protocol.
+    /// The program at the address does not speak this protocol.
     #[error("{addr} answers with a malformed {what}; is it the gossip port of a quorate agent?")]
     Malformed {
         /// The address.
@@ -86,25 +87,25 @@ pub enum GossipError {
         /// Fingerprint of this agent's key.
         mine: Fingerprint,
     },
-    /// The pool there is sealed, and this agent has no key.
-    #[error("{addr} takes sealed gossip only; set its key as `encrypt`")]
+    /// The other agent requires encryption, and this one does not encrypt.
+    #[error("{addr} accepts encrypted gossip only; set its key as `encrypt`")]
     KeyMissing {
         /// The address.
         addr: SocketAddr,
     },
-    /// The agent there has no key, and this one takes nothing plain.
+    /// This agent requires encryption, and the other one does not encrypt.
     #[error("{addr} gossips without a key, this agent with one; set `encrypt` there")]
     KeyAbsentThere {
         /// The address.
         addr: SocketAddr,
     },
-    /// The operating system has no randomness to seal with.
-    #[error("sealing gossip for {addr} without randomness of the system")]
+    /// The operating system has no random numbers for a nonce.
+    #[error("encrypting gossip for {addr}: the system has no random numbers")]
     Randomness {
         /// The address.
         addr: SocketAddr,
     },
-    /// The rules of one side, or of both, keep the two apart. Nothing was merged.
+    /// One agent refused the other. Nothing was merged.
     #[error("{conflict}")]
     Refused {
         /// The address.
@@ -112,8 +113,8 @@ pub enum GossipError {
         /// The conflict as this agent sees it.
         conflict: Box<Conflict>,
     },
-    /// The agent there is blank and looks for its own cluster first.
-    #[error("{addr} has just been started and hears its own sources first")]
+    /// The other agent is blank and waits for its own join sources first.
+    #[error("{addr} has just started and asks its own sources first")]
     Early {
         /// Where it is.
         addr: SocketAddr,
@@ -127,7 +128,7 @@ pub enum GossipError {
     /// This agent left or was stopped.
     #[error("joining after this agent left or was stopped")]
     Stopped,
-    /// No member goes by the name.
+    /// No member has this name.
     #[error("No node found with name '{name}'")]
     UnknownName {
         /// The name as given.
@@ -135,16 +136,36 @@ pub enum GossipError {
     },
 }
 
-/// The first step of an exchange, in the words of [`GossipError::Timeout`].
-pub(super) const CONNECTING: &str = "connecting to";
+/// The steps of a TCP exchange. [`GossipError::Timeout`] has them as text, which is made and
+/// recognised only in this file.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Step {
+    Connect,
+    Write,
+    Read,
+}
+
+impl Step {
+    pub(super) const fn timed_out(self, addr: SocketAddr) -> GossipError {
+        let step = self.text();
+        GossipError::Timeout { addr, step }
+    }
+
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Connect => "connecting to",
+            Self::Write => "writing to",
+            Self::Read => "reading from",
+        }
+    }
+}
 
 impl GossipError {
-    /// Whether no connection came about: nobody listens there, or nothing comes back. Anything else
-    /// was somebody's answer, or somebody who is too busy for one.
+    /// Whether no TCP connection could be established.
     pub fn is_unanswered(&self) -> bool {
         match self {
             Self::Connect { .. } => true,
-            Self::Timeout { step, .. } => *step == CONNECTING,
+            Self::Timeout { step, .. } => *step == Step::Connect.text(),
             _ => false,
         }
     }

@@ -1,4 +1,4 @@
-//! The handle: what the agent asks of gossip and watches in it.
+//! The interface through which the agent uses gossip.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,23 +13,24 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::debug;
 
-use super::config::GossipConfig;
+use super::call::Partner;
+use super::config::{GossipConfig, Tuning};
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
+use super::driver::{
+    CALLS_MAX, Driver, Sockets, bind, exchange, join, run_calls, run_datagrams, run_listener,
+};
 use super::error::GossipError;
 use super::keys::{Keys, ShownKeys};
-use super::machine::{Machine, Notice, Partner};
-use super::shell::{
-    ERRANDS_MAX, Shell, Sockets, bind, exchange, join, run_datagrams, run_errands, run_listener,
-};
-use super::wire::{Door, is_reachable};
+use super::machine::{Machine, Notice};
+use super::wire::{Encryption, is_reachable};
 use crate::host::Host;
 use crate::types::{Announcement, ClusterId, Member, NodeId};
 
 /// How many addresses of one join are tried at once.
 const JOINS_AT_ONCE: usize = 16;
 
-/// How long a leaving agent waits after it is gone before it says so once more.
+/// The pause before an agent that has left repeats its last datagrams.
 const LAST_ROUND: Duration = Duration::from_millis(20);
 
 /// How long a leaving agent waits for the one member that it tells over TCP.
@@ -38,20 +39,19 @@ const WITNESS_DEADLINE: Duration = Duration::from_millis(500);
 /// Gossip of this agent. Clones share it; it stops when `stop` is called or the last clone goes.
 #[derive(Debug, Clone)]
 pub struct Gossip {
-    shell: Arc<Shell>,
+    driver: Arc<Driver>,
     tasks: Arc<Tasks>,
     addr: SocketAddr,
 }
 
-/// What became of the addresses of one join, in the order in which they were given.
+/// The result of a join for each address, in the given order.
 #[derive(Debug, Default)]
 pub struct JoinReport {
     /// Other members that lists were exchanged with.
     pub contacted: Vec<(SocketAddr, NodeId)>,
-    /// Addresses of this agent itself. They are no contact: an agent that reached nobody but
-    /// itself joined nothing.
+    /// Addresses of this agent itself. Reaching them does not count as a join.
     pub own: Vec<SocketAddr>,
-    /// Addresses that came to nothing, each with the reason.
+    /// Addresses that could not be joined, with the reason.
     pub failed: Vec<(SocketAddr, GossipError)>,
 }
 
@@ -62,7 +62,7 @@ struct Tasks {
     running: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// Says that a task ended, however it ended.
+/// Signals the end of a task, also after a panic.
 struct EndGuard(Arc<watch::Sender<bool>>);
 
 impl Drop for EndGuard {
@@ -72,12 +72,11 @@ impl Drop for EndGuard {
 }
 
 impl Gossip {
-    /// Listens, and starts the tasks of this room. Must be called in a tokio runtime. The agent is
-    /// alone until somebody joins it or it joins somebody.
+    /// Opens the ports and starts the tasks. Must be called in a tokio runtime.
     ///
     /// # Errors
-    /// The address cannot be listened on, nobody could reach the advertised one, or the
-    /// announcement does not fit a datagram.
+    /// The address cannot be bound, the advertised address is unusable, or the announcement does
+    /// not fit a datagram.
     pub fn start(config: GossipConfig) -> Result<Self, GossipError> {
         let sockets = bind(&*config.host, config.bind)?;
         let mut announcement = config.announcement;
@@ -89,13 +88,17 @@ impl Gossip {
             return Err(GossipError::Advertise { addr });
         }
         let random = (rand::make_rng::<StdRng>(), Instant::now());
-        let mut machine =
-            Machine::new(announcement, Door::new(config.keys), config.tuning, random)?;
-        machine.remember_homes(&config.homes);
+        let mut machine = Machine::new(
+            announcement,
+            Encryption::new(config.keys),
+            config.tuning,
+            random,
+        )?;
+        machine.with_table(Instant::now(), |it| it.claims.remember_homes(&config.homes));
         if config.is_reserved {
             machine.reserve();
         }
-        Ok(Self::spawn(machine, config.host, sockets))
+        Ok(Self::spawn(machine, config.tuning, config.host, sockets))
     }
 
     /// Where gossip listens, over UDP and TCP.
@@ -103,22 +106,21 @@ impl Gossip {
         self.addr
     }
 
-    /// Joins whoever is at the addresses: each gets this agent's list and gives his own. All are
-    /// tried at once, each within the join deadline.
+    /// Exchanges member lists with the agents at these addresses, concurrently, each within the
+    /// join deadline.
     ///
     /// # Cancel safety
     /// What was merged stays merged; the rest is dropped.
     pub async fn join(&self, addrs: &[SocketAddr]) -> JoinReport {
-        let limit = self.shell.step(|machine, _| machine.tuning().join_deadline);
         let mut seen = BTreeSet::new();
         let unique: Vec<SocketAddr> = addrs
             .iter()
             .copied()
             .filter(|addr| seen.insert(*addr))
             .collect();
-        let shell = &self.shell;
+        let driver = &self.driver;
         let tried = stream::iter(unique)
-            .map(|addr| async move { (addr, join(shell, addr, limit).await) })
+            .map(|addr| async move { (addr, join(driver, addr).await) })
             .buffered(JOINS_AT_ONCE)
             .collect::<Vec<_>>()
             .await;
@@ -133,106 +135,106 @@ impl Gossip {
         report
     }
 
-    /// The own sources have been heard: what others said of clusters meanwhile is heard now if they
-    /// led to none, and from now on whoever calls may take this agent in.
+    /// Reports that the join sources have answered. If they led to no cluster, deferred lists are
+    /// merged now. From now on any caller may add this agent to its cluster.
     pub fn open(&self) {
-        self.shell.step(Machine::open);
+        self.driver.step(Machine::open);
     }
 
-    /// The clusters that others told of while this agent is blank, also those whose members are not in
-    /// its list: what they say waits until [`Self::open`], or one of the two refused the other. One that
-    /// was met counts for ten minutes after it was met last.
+    /// The clusters that this blank agent knows to exist, including those that it deferred until
+    /// [`Self::open`] or had a conflict with. A cluster counts for ten minutes after the last
+    /// contact.
     pub fn heard_of(&self) -> BTreeSet<ClusterId> {
-        self.shell.step(Machine::heard_of)
+        self.driver.step(Machine::heard_of)
     }
 
     /// Every known member, this agent included, failed and left ones too, sorted by name.
     pub fn members(&self) -> Arc<[Member]> {
-        self.shell.members()
+        self.driver.members()
     }
 
     /// The list as it changes. A list that came by push/pull appears whole or not at all.
     pub fn watch(&self) -> watch::Receiver<Arc<[Member]>> {
-        self.shell.watch_members()
+        self.driver.watch_members()
     }
 
-    /// The last conflicts, the one that came up last first; one that goes on is shown again every
-    /// second with a new time and count.
+    /// The recent conflicts, most recent first. A continuing one is updated every second.
     pub fn conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
-        self.shell.watch_conflicts()
+        self.driver.watch_conflicts()
     }
 
-    /// Changes what this agent says of itself, and tells everybody at once. Node id, generation,
-    /// version and address are kept by this room whatever the change does to them. The change must
-    /// not call back into this handle: gossip stands still while it runs.
+    /// Changes this agent's announcement and broadcasts it. Changes to node id, generation, version
+    /// and address are ignored. `change` runs under a lock and must not call this handle.
     ///
     /// # Errors
-    /// The new word does not fit a datagram; the old one stands.
+    /// The new announcement does not fit a datagram; the old one stays in force.
     pub fn announce(&self, change: impl FnOnce(&mut Announcement)) -> Result<(), GossipError> {
-        self.shell
+        self.driver
             .step(|machine, now| machine.announce(now, change))
     }
 
-    /// What this agent says of itself.
+    /// This agent's announcement.
     pub fn own(&self) -> Announcement {
-        self.shell.step(|machine, _| machine.own().clone())
+        self.driver
+            .step(|machine, _| Announcement::clone(&machine.own()))
     }
 
-    /// Leaves for good: others see this agent as left, not as failed. Returns when they have been
-    /// told, about a tenth of a second later; at once if there is nobody. Afterwards the agent
-    /// hears nothing more, and `join` fails; `stop` is still to be called.
+    /// Leaves the cluster, so that others see this agent as left and not as failed. Takes about 0.1
+    /// s. Afterwards the agent ignores all messages and `join` fails; `stop` must still be called.
     ///
     /// # Cancel safety
     /// Cancelled halfway the agent is shown as leaving, and then as left once it is stopped.
     pub async fn leave(&self) {
-        let Notice { witness, wait } = self.shell.step(Machine::begin_leave);
+        let Notice { witness, wait } = self.driver.step(Machine::begin_leave);
         let until = Instant::now() + wait;
         if let Some(witness) = witness {
-            let told = exchange(&self.shell, witness, WITNESS_DEADLINE).await;
+            let told = exchange(&self.driver, witness, None, WITNESS_DEADLINE).await;
             debug!(addr = %witness, is_told = told.is_ok(), "told a member of leaving");
         }
         sleep_until(until).await;
-        self.shell.step(Machine::finish_leave);
+        self.driver.step(Machine::finish_leave);
         if witness.is_some() {
             sleep(LAST_ROUND).await;
-            self.shell.step(Machine::repeat_leave);
+            self.driver.step(Machine::finish_leave);
         }
     }
 
-    /// Makes the failed member of this name a left one, for everybody; with `prune` it, or one
-    /// that left, is forgotten. A member that is alive is not disturbed.
+    /// Marks the failed member of this name as left, in all lists. With `prune`, a failed or left
+    /// member is removed from them. A live member is not affected.
     ///
     /// # Errors
-    /// Nobody goes by the name.
+    /// No member has this name.
     pub fn force_leave(&self, name: &str, prune: bool) -> Result<(), GossipError> {
-        self.shell
-            .step(|machine, now| machine.force_leave(now, name, prune))
+        if self.driver.with_table(|it| it.force_leave(name, prune)) {
+            return Ok(());
+        }
+        let name = name.to_owned();
+        Err(GossipError::UnknownName { name })
     }
 
-    /// Goes by other keys from the next datagram and stream on; no member notices. An agent that
-    /// was started without a key stays plain.
+    /// Uses these keys from the next message on. An agent that was started without a key stays
+    /// unencrypted.
     pub fn renew_keys(&self, keys: Keys) {
-        self.shell.step(|machine, _| machine.renew_keys(keys));
+        self.driver.step(|machine, _| machine.renew_keys(keys));
     }
 
-    /// What may be shown of the keys in force, and which of those that do not seal here are still
-    /// used by others; none without a key.
+    /// The fingerprints of the keys, and which of them other members use; `None` without a key.
     pub fn shown_keys(&self) -> Option<ShownKeys> {
-        self.shell.step(|machine, _| machine.shown_keys())
+        self.driver.step(|machine, _| machine.shown_keys())
     }
 
     /// Counters and gauges.
     pub fn counters(&self) -> Counters {
-        self.shell.step(|machine, _| machine.counters())
+        self.driver.step(|machine, _| machine.counters())
     }
 
-    /// Returns when a task of this room ended: after `stop`, or because it panicked.
+    /// Returns when a task of gossip has ended: after `stop`, or because it panicked.
     ///
     /// # Cancel safety
     /// Safe.
     pub async fn ended(&self) {
         let mut ended = self.tasks.ended.clone();
-        // An error says that the last task is gone, which is what is waited for.
+        // An error means that all tasks have ended.
         drop(ended.wait_for(|ended| *ended).await);
     }
 
@@ -254,15 +256,15 @@ impl Gossip {
         }
     }
 
-    fn spawn(machine: Machine, host: Arc<dyn Host>, sockets: Sockets) -> Self {
+    fn spawn(machine: Machine, tuning: Tuning, host: Arc<dyn Host>, sockets: Sockets) -> Self {
         let Sockets {
             listener,
             socket,
             addr,
         } = sockets;
-        let (errands, errands_out) = mpsc::channel(ERRANDS_MAX);
+        let (calls, calls_out) = mpsc::channel(CALLS_MAX);
         let reader = Arc::clone(&socket);
-        let shell = Arc::new(Shell::new(machine, host, socket, errands));
+        let driver = Arc::new(Driver::new(machine, tuning, host, socket, calls));
         let (stop, stopped) = watch::channel(false);
         let (ended_in, ended) = watch::channel(false);
         let ended_in = Arc::new(ended_in);
@@ -270,16 +272,13 @@ impl Gossip {
         let running = vec![
             spawn(
                 guard(),
-                run_datagrams(Arc::clone(&shell), reader, stopped.clone()),
+                run_datagrams(Arc::clone(&driver), reader, stopped.clone()),
             ),
             spawn(
                 guard(),
-                run_listener(Arc::clone(&shell), listener, stopped.clone()),
+                run_listener(Arc::clone(&driver), listener, stopped.clone()),
             ),
-            spawn(
-                guard(),
-                run_errands(Arc::clone(&shell), errands_out, stopped),
-            ),
+            spawn(guard(), run_calls(Arc::clone(&driver), calls_out, stopped)),
         ];
         let tasks = Tasks {
             stop,
@@ -287,7 +286,7 @@ impl Gossip {
             running: Mutex::new(running),
         };
         Self {
-            shell,
+            driver,
             tasks: Arc::new(tasks),
             addr,
         }
@@ -304,12 +303,11 @@ fn spawn(guard: EndGuard, task: impl Future<Output = ()> + Send + 'static) -> Jo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gossip::Tuning;
     use crate::gossip::testing::says;
     use crate::host::Real;
 
     #[tokio::test]
-    async fn the_room_ends_when_its_last_handle_goes() {
+    async fn gossip_ends_when_its_last_handle_goes() {
         let bind = SocketAddr::from(([127, 0, 0, 1], 0));
         let gossip = Gossip::start(GossipConfig {
             host: Arc::new(Real),

@@ -1,7 +1,6 @@
-//! Who a member is to the failure detector: small, because every datagram carries it.
+//! A member's identity in the failure detector. It is small, because every datagram carries it.
 //!
-//! Everything else that a member says is its announcement, which travels apart from this (gossip
-//! study, decision 1).
+//! All other data about a member is in its announcement, which is sent separately.
 
 use std::net::SocketAddr;
 
@@ -9,22 +8,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Announcement, NodeId};
 
-/// One life of an agent in the eyes of the others. Of two lives of one node id the larger one is
-/// the newer.
+/// A period of uninterrupted membership. A new life begins at each restart, and when a process
+/// rejoins after it was declared down. A later life compares as greater.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub(crate) struct Life {
     /// Start of the process, as in its announcement.
     pub(crate) generation: u64,
-    /// How often the process had to return after others had declared it down.
+    /// How often the process has rejoined after it was declared down.
     pub(crate) renewal: u32,
 }
 
 /// The identity that the failure detector knows a member by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
-    /// What stays the same over restarts and changes of address.
+    /// Stays the same across restarts and changes of address.
     pub(crate) node_id: NodeId,
     /// Where datagrams reach it.
     pub(crate) addr: SocketAddr,
@@ -33,7 +32,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// The identity of whoever announces this, in the given renewal.
+    /// The identity that belongs to an announcement.
     pub(crate) const fn of(says: &Announcement, renewal: u32) -> Self {
         Self {
             node_id: says.node_id,
@@ -49,7 +48,7 @@ impl Identity {
 impl foca::Identity for Identity {
     type Addr = NodeId;
 
-    /// Returns at once when declared down: the process is alive, since it hears that.
+    /// A process that learns that it was declared down rejoins at once.
     fn renew(&self) -> Option<Self> {
         let renewal = self.life.renewal.checked_add(1)?;
         let life = Life {
@@ -63,8 +62,8 @@ impl foca::Identity for Identity {
         self.node_id
     }
 
-    /// The newer life wins. Equal lives at two addresses are two processes with one data
-    /// directory; the order of addresses keeps all members of one mind about them.
+    /// The later life wins. Equal lives at two addresses come from a copied data directory; the
+    /// address breaks the tie, so that all members agree.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, self.addr) > (adversary.life, adversary.addr)
     }

@@ -1,8 +1,8 @@
-//! The gossip key: seals and opens datagrams and the chunks of streams (AES-GCM, NIST SP 800-38D).
+//! A gossip key: encrypts and decrypts messages with AES-GCM (NIST SP 800-38D).
 //!
-//! A key never shows itself: `Debug` and logs give its fingerprint. Nonces are random, 96 bits;
-//! section 8.3 of that paper allows 2^32 of them under one key, at a thousand datagrams per second
-//! over all members seven weeks, at idle rates years: rotate the key of a large pool ([`Keys`]).
+//! `Debug` and logs show only the fingerprint. Nonces are 96 random bits, so a key is good for 2^32
+//! messages: seven weeks at 1,000 datagrams per second. Rotate the keys of a large cluster
+//! ([`Keys`]).
 //!
 //! [`Keys`]: super::Keys
 
@@ -12,13 +12,13 @@ use std::sync::Arc;
 use ring::aead::{AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};
 
-/// Bytes that sealing adds: nonce in front, tag behind.
-pub(crate) const SEAL_BYTES: usize = NONCE_LEN + 16;
+/// The bytes that encryption adds: the nonce in front and the tag at the end.
+pub(crate) const OVERHEAD_BYTES: usize = NONCE_LEN + 16;
 
 /// Bytes of the key's digest that its fingerprint shows.
 const FINGERPRINT_BYTES: usize = 4;
 
-/// A key that is not one.
+/// Why bytes are not a valid key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
@@ -38,14 +38,13 @@ pub struct Key {
     random: SystemRandom,
 }
 
-/// The first bytes of the SHA-256 digest of a key: enough to tell two keys apart in a log, not
-/// enough to find one.
+/// The first bytes of a key's SHA-256 digest, which identify it in logs without revealing it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fingerprint([u8; FINGERPRINT_BYTES]);
 
-/// What did not open: another key, or bytes that were changed on the way.
+/// The message was encrypted with another key, or was modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Unopened;
+pub(crate) struct Undecryptable;
 
 impl Key {
     /// Takes the bytes of a key: 16 for AES-128, 32 for AES-256.
@@ -70,14 +69,14 @@ impl Key {
         })
     }
 
-    /// What may be shown of the key.
+    /// The fingerprint, which is safe to log.
     pub const fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
 
-    /// Appends the sealed text to `out`; `context` is bound to it but not carried. Gives nothing
-    /// if the operating system has no randomness.
-    pub(crate) fn seal(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    /// Appends the encrypted text to `out`. `context` is authenticated but not included. Returns
+    /// `None` if the operating system has no random numbers.
+    pub(crate) fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce).ok()?;
         let mut body = text.to_vec();
@@ -93,9 +92,13 @@ impl Key {
         Some(())
     }
 
-    /// Opens what `seal` made with this key and context.
-    pub(crate) fn open(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, Unopened> {
-        let (nonce, body) = sealed.split_first_chunk().ok_or(Unopened)?;
+    /// Reverses [`Self::encrypt`].
+    pub(crate) fn decrypt(
+        &self,
+        context: &[u8],
+        encrypted: &[u8],
+    ) -> Result<Vec<u8>, Undecryptable> {
+        let (nonce, body) = encrypted.split_first_chunk().ok_or(Undecryptable)?;
         let mut body = body.to_vec();
         let text = self
             .cipher
@@ -104,7 +107,7 @@ impl Key {
                 Aad::from(context),
                 &mut body,
             )
-            .map_err(|_unspecified| Unopened)?;
+            .map_err(|_unspecified| Undecryptable)?;
         let len = text.len();
         body.truncate(len);
         Ok(body)
@@ -135,9 +138,9 @@ mod tests {
 
     use super::*;
 
-    fn sealed(key: &Key, context: &[u8], text: &[u8]) -> Vec<u8> {
+    fn encrypted(key: &Key, context: &[u8], text: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
-        key.seal(context, text, &mut out).unwrap();
+        key.encrypt(context, text, &mut out).unwrap();
         out
     }
 
@@ -159,38 +162,38 @@ mod tests {
     }
 
     #[test]
-    fn neither_another_key_nor_another_context_opens() {
+    fn neither_another_key_nor_another_context_decrypts() {
         let (key, other) = (Key::new(&[1; 16]).unwrap(), Key::new(&[2; 16]).unwrap());
-        let bytes = sealed(&key, b"here", b"text");
-        assert_eq!(key.open(b"here", &bytes), Ok(b"text".to_vec()));
-        assert_eq!(key.open(b"there", &bytes), Err(Unopened));
-        assert_eq!(other.open(b"here", &bytes), Err(Unopened));
+        let bytes = encrypted(&key, b"here", b"text");
+        assert_eq!(key.decrypt(b"here", &bytes), Ok(b"text".to_vec()));
+        assert_eq!(key.decrypt(b"there", &bytes), Err(Undecryptable));
+        assert_eq!(other.decrypt(b"here", &bytes), Err(Undecryptable));
     }
 
     #[test]
-    fn the_same_text_is_never_sealed_to_the_same_bytes() {
+    fn the_same_text_is_never_encrypted_to_the_same_bytes() {
         let key = Key::new(&[1; 16]).unwrap();
-        assert_ne!(sealed(&key, b"", b"text"), sealed(&key, b"", b"text"));
+        assert_ne!(encrypted(&key, b"", b"text"), encrypted(&key, b"", b"text"));
     }
 
     proptest! {
         #[test]
-        fn what_was_changed_on_the_way_does_not_open(
+        fn what_was_changed_on_the_way_does_not_decrypt(
             text in proptest::collection::vec(any::<u8>(), 0..200),
             at in any::<proptest::sample::Index>(),
             flip in 1..=255_u8,
         ) {
             let key = Key::new(&[1; 32]).unwrap();
-            let mut bytes = sealed(&key, b"c", &text);
-            prop_assert_eq!(bytes.len(), text.len() + SEAL_BYTES);
+            let mut bytes = encrypted(&key, b"c", &text);
+            prop_assert_eq!(bytes.len(), text.len() + OVERHEAD_BYTES);
             let at = at.index(bytes.len());
             bytes[at] ^= flip;
-            prop_assert_eq!(key.open(b"c", &bytes), Err(Unopened));
+            prop_assert_eq!(key.decrypt(b"c", &bytes), Err(Undecryptable));
         }
 
         #[test]
-        fn random_bytes_do_not_open(bytes in proptest::collection::vec(any::<u8>(), 0..100)) {
-            prop_assert_eq!(Key::new(&[1; 32]).unwrap().open(b"", &bytes), Err(Unopened));
+        fn random_bytes_do_not_decrypt(bytes in proptest::collection::vec(any::<u8>(), 0..100)) {
+            prop_assert_eq!(Key::new(&[1; 32]).unwrap().decrypt(b"", &bytes), Err(Undecryptable));
         }
     }
 }

@@ -1,8 +1,7 @@
-//! The keys of an agent: one seals, and more may open. So the key of a pool is changed in rounds,
-//! and nobody fails to open what another says: all open with the new one, then all seal with it,
-//! then the old one goes.
+//! The keys of an agent: the primary key encrypts, and all of them decrypt. So a key can be rotated
+//! without losing a message: install the new key everywhere, make it primary, remove the old one.
 //!
-//! Which of them opens is found by trying, so there are few; the caller bounds them.
+//! Decryption tries one key after the other, so their number must be small.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,72 +9,81 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::key::{Fingerprint, Key, Unopened};
+use super::key::{Fingerprint, Key, Undecryptable};
 
-/// The key that an agent seals with, and those that it only opens with.
+/// The primary key of an agent, and the keys that it accepts for decryption.
 #[derive(Debug, Clone)]
 pub struct Keys {
     own: Key,
     accepted: Arc<[Key]>,
 }
 
-/// A text that came out of its seal.
+/// A decrypted message.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Opened {
+pub(crate) struct Decrypted {
     pub(crate) text: Vec<u8>,
-    /// The key that opened it, if that is one which does not seal here.
+    /// The key that decrypted it, unless that is the primary key.
     pub(crate) by: Option<Fingerprint>,
 }
 
-/// What may be shown of the keys of an agent.
+/// The fingerprints of an agent's keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownKeys {
-    /// The one that seals.
+    /// The primary key.
     pub own: Fingerprint,
-    /// Those that only open, each with its use if there was any.
+    /// The keys that only decrypt, each with its use if there was any.
     pub accepted: Vec<(Fingerprint, Option<KeyUse>)>,
 }
 
-/// How a key that does not seal here is used by others.
+/// How other members use a key that is not this agent's primary key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyUse {
-    /// How many datagrams and messages of streams it opened.
+    /// How many messages it has decrypted.
     pub count: u64,
-    /// When it did last.
+    /// The time of the last one.
     pub last: Instant,
-    /// Who had sealed that one.
+    /// The sender of the last one.
     pub from: SocketAddr,
 }
 
-/// The use of the keys that do not seal here.
+/// The use of the keys that only decrypt.
 pub(crate) type KeyUses = BTreeMap<Fingerprint, KeyUse>;
 
 impl Keys {
-    /// Seals with the first, and opens with all.
+    /// Encrypts with `own`, and decrypts with all keys.
     pub fn new(own: Key, accepted: Vec<Key>) -> Self {
         let accepted = accepted.into();
         Self { own, accepted }
     }
 
-    /// The key that seals.
+    /// The primary key.
     pub(crate) const fn own(&self) -> &Key {
         &self.own
     }
 
-    /// Opens what was sealed with one of the keys and this context.
-    pub(crate) fn open(&self, context: &[u8], sealed: &[u8]) -> Result<Opened, Unopened> {
-        if let Ok(text) = self.own.open(context, sealed) {
-            return Ok(Opened { text, by: None });
+    /// Decrypts a message with the first key that fits.
+    pub(crate) fn decrypt(
+        &self,
+        context: &[u8],
+        encrypted: &[u8],
+    ) -> Result<Decrypted, Undecryptable> {
+        if let Ok(text) = self.own.decrypt(context, encrypted) {
+            return Ok(Decrypted { text, by: None });
         }
-        let opened = self.accepted.iter().find_map(|key| {
-            let text = key.open(context, sealed).ok()?;
+        let decrypted = self.accepted.iter().find_map(|key| {
+            let text = key.decrypt(context, encrypted).ok()?;
             let by = Some(key.fingerprint());
-            Some(Opened { text, by })
+            Some(Decrypted { text, by })
         });
-        opened.ok_or(Unopened)
+        decrypted.ok_or(Undecryptable)
     }
 
-    /// What may be shown, with the use that was counted.
+    /// Whether this is one of the keys that only decrypt.
+    pub(crate) fn accepts(&self, key: Fingerprint) -> bool {
+        self.accepted.iter().any(|it| it.fingerprint() == key)
+    }
+
+    /// The fingerprints, with the use of each key.
     pub(crate) fn shown(&self, uses: &KeyUses) -> ShownKeys {
         let accepted = self.accepted.iter().map(Key::fingerprint);
         ShownKeys {
@@ -99,26 +107,26 @@ mod tests {
         Keys::new(key(own), accepted.iter().copied().map(key).collect())
     }
 
-    /// What one seals and another opens; none if it does not.
-    fn passes(from: &Keys, to: &Keys) -> Option<Opened> {
-        let mut sealed = Vec::new();
-        from.own().seal(b"c", b"text", &mut sealed).unwrap();
-        to.open(b"c", &sealed).ok()
+    /// Encrypts with one set of keys and decrypts with another.
+    fn passes(from: &Keys, to: &Keys) -> Option<Decrypted> {
+        let mut encrypted = Vec::new();
+        from.own().encrypt(b"c", b"text", &mut encrypted).unwrap();
+        to.decrypt(b"c", &encrypted).ok()
     }
 
     #[test]
-    fn a_text_opens_with_any_key_and_only_that_of_another_is_named() {
+    fn a_text_decrypts_with_any_key_and_only_that_of_another_is_named() {
         let reader = keys(1, &[2, 3]);
-        for (sealer, by) in [(1, None), (2, Some(2)), (3, Some(3))] {
-            let opened = passes(&keys(sealer, &[]), &reader).unwrap();
-            assert_eq!(opened.text, b"text");
-            assert_eq!(opened.by, by.map(|by| key(by).fingerprint()), "{sealer}");
+        for (sender, by) in [(1, None), (2, Some(2)), (3, Some(3))] {
+            let decrypted = passes(&keys(sender, &[]), &reader).unwrap();
+            assert_eq!(decrypted.text, b"text");
+            assert_eq!(decrypted.by, by.map(|by| key(by).fingerprint()), "{sender}");
         }
         assert_eq!(passes(&keys(4, &[1, 2, 3]), &reader), None);
     }
 
     #[test]
-    fn in_a_change_of_the_key_two_agents_may_be_a_round_apart_and_open_each_other() {
+    fn in_a_change_of_the_key_two_agents_may_be_a_round_apart_and_decrypt_each_other() {
         let rounds = [keys(1, &[]), keys(1, &[2]), keys(2, &[1]), keys(2, &[])];
         for (a, one) in rounds.iter().enumerate() {
             for (b, other) in rounds.iter().enumerate() {
@@ -130,18 +138,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_opens_is_what_was_sealed_with_one_of_the_keys(
-            sealer in 0..6_u8,
+        fn what_decrypts_is_what_was_encrypted_with_one_of_the_keys(
+            sender in 0..6_u8,
             own in 0..6_u8,
             accepted in proptest::collection::vec(0..6_u8, 0..8),
             text in proptest::collection::vec(any::<u8>(), 0..100),
         ) {
-            let mut sealed = Vec::new();
-            key(sealer).seal(b"c", &text, &mut sealed).unwrap();
-            let opened = keys(own, &accepted).open(b"c", &sealed).ok();
-            let is_known = own == sealer || accepted.contains(&sealer);
-            let by = (own != sealer).then(|| key(sealer).fingerprint());
-            prop_assert_eq!(opened, is_known.then_some(Opened { text, by }));
+            let mut encrypted = Vec::new();
+            key(sender).encrypt(b"c", &text, &mut encrypted).unwrap();
+            let decrypted = keys(own, &accepted).decrypt(b"c", &encrypted).ok();
+            let is_known = own == sender || accepted.contains(&sender);
+            let by = (own != sender).then(|| key(sender).fingerprint());
+            prop_assert_eq!(decrypted, is_known.then_some(Decrypted { text, by }));
         }
     }
 }

@@ -1,41 +1,35 @@
-//! Gossip: who is here, what each says of itself, who left and who failed.
+//! Gossip: the member list, what each member announces, and which members have left or failed.
 //!
-//! It finds nobody and decides nothing: the join engine gives it addresses, the agent reads its
-//! list and founds or joins on that. What is here comes from the gossip study (decisions 1 to 8),
-//! the design (section 4, the door; section 5, rule 0) and the agent reference (1.3, 1.6, 2.9).
+//! Gossip does not look for peers and does not bootstrap: the join engine gives it addresses, and
+//! the agent reads its list. Each part imports only from those below it:
 //!
-//! ```text
-//!  agent --- Gossip (handle) ---- join, announce, leave, force_leave --+
-//!               ^                                                     |
-//!               | members, conflicts (watch)                          v
-//!  8301/udp -> shell/datagrams -> wire::Door -----------------> +-----------+
-//!                                                               |  machine  | one step at a time
-//!  8301/tcp -> shell/streams --> shell/exchange, wire::stream -> +-----------+
-//!                                                                |         |
-//!                                            table: who is admitted,    swim: foca,
-//!                                            what is shown of whom      who is alive
-//! ```
+//! | part | job |
+//! |---|---|
+//! | `handle` | [`Gossip`], the interface for the agent |
+//! | `driver` | sockets and tasks on port 8301 |
+//! | `machine` | connects the parts below in atomic steps, without I/O |
+//! | `admission` | merges, defers or refuses what other agents send |
+//! | `detector` | finds failed members (SWIM, with foca), and broadcasts news |
+//! | `table` | the member list and its rules |
+//! | `wire` | bytes and encryption |
 //!
-//! - **`table`** decides: rules, words, intents, statuses. No I/O, no clock.
-//! - **`swim`** is foca with our parts in it. It hears only of members that the table admitted.
-//! - **`machine`** joins the two; no sockets, so tests run fifty of them in virtual time.
-//! - **`shell`** owns sockets, streams and tasks; **`wire`** the bytes.
-//!
-//! A member's word travels in three ways: in the lists of a push/pull, as news that rides on
-//! datagrams, and again in push/pulls with random members for those who missed both.
+//! An announcement spreads as *news* that is piggybacked on datagrams, and by *push/pull*: an
+//! exchange of whole member lists over TCP, at a join and periodically with a random member.
 
+mod admission;
+mod call;
 mod config;
 mod conflict;
 mod conflict_log;
 mod counters;
+mod detector;
+mod driver;
 mod error;
 mod handle;
 mod identity;
 mod key;
 mod keys;
 mod machine;
-mod shell;
-mod swim;
 mod table;
 mod wire;
 

@@ -1,11 +1,11 @@
-//! Members for the tests of this room.
+//! Members for tests.
 
 use std::net::SocketAddr;
 
-use super::wire::Line;
+use super::wire::Record;
 use crate::types::{Announcement, NodeId, Role};
 
-/// The word of a blank client of `dc1` with this name; node id and port are the number.
+/// The announcement of a blank client in `dc1`. The number is its node id and its port.
 pub(crate) fn says(name: &str, number: u16) -> Announcement {
     Announcement {
         node_id: NodeId::new(u128::from(number)),
@@ -20,14 +20,7 @@ pub(crate) fn says(name: &str, number: u16) -> Announcement {
     }
 }
 
-/// What another member knows of that one: it is alive.
-pub(crate) fn line(name: &str, number: u16) -> Line {
-    Line {
-        says: says(name, number),
-        renewal: 0,
-        incarnation: 0,
-        state: foca::State::Alive,
-        intent: None,
-        down_for_s: 0,
-    }
+/// The record of that client, alive.
+pub(crate) fn record(name: &str, number: u16) -> Record {
+    Record::alive(says(name, number), 0)
 }

@@ -72,7 +72,7 @@ async fn hears(agent: &Agent, key: &str, from: &Agent) {
 /// No member failed, every message could be decrypted, and the log shows no key.
 async fn was_quiet(agent: &Agent) {
     let log = agent.log_text();
-    for text in ["EventMemberFailed", "turned away", OLD, NEW] {
+    for text in ["EventMemberFailed", "key mismatch", OLD, NEW] {
         assert!(!log.contains(text), "{text}:\n{log}");
     }
     assert_eq!(agent.stat("serf_lan", "refused_key").await, "0");
@@ -192,7 +192,7 @@ async fn a_server_that_was_down_in_a_change_of_the_key_returns_while_its_key_is_
     let why = third.get_json("/v1/agent/why").await;
     let line = why["Line"].as_str().unwrap();
     assert!(line.contains(&format!("(mine {old})")), "{line}");
-    first.logged("turned away").await;
+    first.logged("gossip encryption key mismatch: ").await;
     // Correcting the file needs no restart.
     set(&world, 3, ROUNDS[2]);
     reload(&third).await;

@@ -1,307 +1,351 @@
-//! Gossip without sockets: datagrams, pictures, orders and the time go in; datagrams, errands and
-//! changes come out.
+//! The state machine of gossip, which connects the table, admission and the failure detector.
 //!
-//! One call is one whole step: a picture that comes in is merged to its last line before anybody
-//! can look at the list (design, section 5, rule 0). The machine owns no task and no clock, so a
-//! test runs many of them on a wire of its own.
+//! Datagrams, member lists and the time go in; datagrams, calls and changes come out. Each method is
+//! one atomic step, so a bootstrap never sees a list that is half merged. There are no tasks, sockets
+//! or clocks, so tests run many machines in virtual time.
 
-mod doubt;
-mod early;
-mod exchange;
-mod keys;
-mod leave;
-mod news;
-mod pace;
-mod refusal;
-mod settle;
-mod timers;
-mod torn;
-mod upkeep;
-mod ward;
+mod push_pull;
+mod report;
+mod schedule;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use doubt::Answered;
-pub(crate) use exchange::Partner;
-pub(crate) use leave::Notice;
-
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::Instant;
 
-use self::doubt::Doubts;
-use self::early::Early;
-use self::pace::Pace;
-use self::timers::Timers;
-use self::torn::Torn;
-use self::upkeep::Upkeep;
-use self::ward::Ward;
+use self::push_pull::PushPull;
+use self::report::Report;
+use self::schedule::Schedule;
+use super::admission::Admission;
+use super::call::Call;
 use super::config::Tuning;
-use super::conflict_log::{ConflictLog, SeenConflict};
+use super::conflict_log::SeenConflict;
 use super::counters::Counters;
+use super::detector::{Check, Detector, Phase, read_news};
 use super::error::GossipError;
 use super::identity::Identity;
-use super::keys::{KeyUses, Opened};
-use super::swim::{self, SharedTable, Swim, Wishes};
-use super::table::Table;
-use super::wire::{Door, News, RECORD_BYTES_MAX, is_of_cluster, record_bytes};
-use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId};
+use super::keys::{Keys, ShownKeys};
+use super::table::{SharedTable, Table};
+use super::wire::{Dropped, Encryption, MemberList, Message, Mismatch, check_size, is_of_cluster};
+use crate::types::{Announcement, ClusterId, Member};
 
-/// Where this agent stands towards the pool.
+/// How long a leave is announced in a cluster of two: four quick rounds of gossip.
+const NOTICE: Duration = Duration::from_millis(80);
+
+/// Each doubling of the cluster adds one round.
+const NOTICE_PER_DOUBLING: Duration = Duration::from_millis(20);
+
+/// What the driver has to do between the start and the end of a leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// It is in it, or alone.
-    Here,
-    /// It said that it leaves.
-    Leaving,
-    /// It left: it hears and says nothing more.
-    Gone,
+pub(crate) struct Notice {
+    /// A member to tell over TCP, in case all datagrams are lost.
+    pub(crate) witness: Option<SocketAddr>,
+    /// How long to wait; zero if the agent is alone.
+    pub(crate) wait: Duration,
 }
 
-/// Something that needs a stream, for the driver to carry out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Errand {
-    /// Exchange lists with whoever is there.
-    Exchange(SocketAddr),
-    /// Exchange lists with this member, and with nobody else who may be there.
-    Meet(SocketAddr, NodeId),
-    /// Ask a suspect whether it is there.
-    Confirm(Identity),
-    /// Ask a member whether it is still where it was in this agent's last life.
-    Recall(SocketAddr, NodeId),
-}
-
-/// What a step asks of the driver.
+/// What the driver has to do after a step.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
-    /// Datagrams to send.
     pub(crate) datagrams: Vec<(SocketAddr, Vec<u8>)>,
-    /// Streams to open.
-    pub(crate) errands: Vec<Errand>,
-    /// The list, if it changed.
+    pub(crate) calls: Vec<Call>,
+    /// The member list, if it has changed.
     pub(crate) members: Option<Arc<[Member]>>,
-    /// The conflicts, if one came up.
+    /// The recent conflicts, if they have changed.
     pub(crate) conflicts: Option<Arc<[SeenConflict]>>,
 }
 
-/// Gossip of one agent.
+/// The gossip state of one agent.
+#[derive(Debug)]
 pub(crate) struct Machine {
-    own: Announcement,
-    swim: Swim,
     table: SharedTable,
-    door: Door,
-    key_uses: KeyUses,
-    tuning: Tuning,
-    rng: StdRng,
-    timers: Timers,
-    pace: Pace,
-    upkeep: Upkeep,
-    doubts: Doubts,
-    ward: Ward,
-    phase: Phase,
-    conflicts: ConflictLog,
-    torn: Torn,
-    early: Early,
-    counters: Counters,
-    wishes: Wishes,
+    admission: Admission,
+    detector: Detector,
+    schedule: Schedule,
+    encryption: Encryption,
+    pub(crate) report: Report,
     effects: Effects,
 }
 
 impl Machine {
-    /// Makes the machine of an agent that knows nobody.
-    ///
-    /// # Errors
-    /// The announcement does not fit a datagram.
+    /// The state of an agent that is alone. Fails if the announcement does not fit a datagram.
     pub(crate) fn new(
-        announcement: Announcement,
-        door: Door,
+        own: Announcement,
+        encryption: Encryption,
         tuning: Tuning,
         (mut rng, now): (StdRng, Instant),
     ) -> Result<Self, GossipError> {
-        check_size(&announcement)?;
-        let identity = Identity::of(&announcement, 0);
-        let table = SharedTable::new(Table::new(announcement.clone(), now, tuning.failed_kept));
-        let swim = swim::new(
-            identity,
-            &tuning,
-            StdRng::seed_from_u64(rng.next_u64()),
-            &table,
-        );
-        let counters = Counters {
-            encrypted: door.keys().is_some(),
-            ..Counters::default()
-        };
+        check_size(&own)?;
+        let table = SharedTable::new(Table::new(own, now, tuning.failed_kept));
+        let probe_rng = StdRng::seed_from_u64(rng.next_u64());
         Ok(Self {
-            own: announcement,
-            swim,
+            detector: Detector::new(now, table.clone(), tuning, probe_rng),
             table,
-            door,
-            key_uses: KeyUses::default(),
-            tuning,
-            timers: Timers::default(),
-            pace: Pace::new(now),
-            upkeep: Upkeep::new(now, &tuning, &mut rng),
-            doubts: Doubts::default(),
-            ward: Ward::default(),
-            rng,
-            phase: Phase::Here,
-            conflicts: ConflictLog::default(),
-            torn: Torn::default(),
-            early: Early::default(),
-            counters,
-            wishes: Wishes::default(),
+            admission: Admission::default(),
+            schedule: Schedule::new(now, tuning.push_pull, rng),
+            encryption,
+            report: Report::default(),
             effects: Effects::default(),
         })
     }
 
-    /// Takes a datagram. Whatever is in it, the step ends.
-    pub(crate) fn receive(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
-        self.counters.datagrams_received = self.counters.datagrams_received.saturating_add(1);
-        if self.phase == Phase::Gone || self.is_torn(now) {
-            return;
+    /// Runs a change, and then everything that follows from it.
+    fn step<T>(&mut self, now: Instant, change: impl FnOnce(&mut Self) -> T) -> T {
+        self.table.lock().set_now(now);
+        let result = change(self);
+        while self.run_pending(now) {}
+        self.detector.swim.update_table();
+        let is_changed = self.table.lock().list.take_changed();
+        if is_changed {
+            self.effects.members = Some(Arc::from(self.table.lock().list.members()));
         }
-        self.begin(now);
-        let cluster = self.table.lock().cluster();
-        match self.door.open(cluster, datagram) {
-            Ok(Opened { text: payload, by }) => {
-                if let Some(key) = by {
-                    self.note_key_use(now, from, key);
-                }
-                if self.is_waiting() && is_of_cluster(datagram) {
-                    self.postpone_news(&payload);
-                } else {
-                    self.hear(from, &payload);
+        let payloads = self.detector.flush(now, is_changed);
+        if !self.is_ambiguous(now) {
+            for (to, payload) in payloads {
+                match self.encryption.wrap(self.own().cluster, &payload) {
+                    Some(datagram) => self.effects.datagrams.push((to, datagram)),
+                    None => self.report.counters.datagrams_unsent += 1,
                 }
             }
-            Err(turned) => self.turn_away(now, from, turned),
         }
-        self.settle(now);
+        result
     }
 
-    fn hear(&mut self, from: SocketAddr, payload: &[u8]) {
-        self.hear_ward(payload);
-        self.hear_news(payload);
-        if let Err(error) = self.swim.handle_data(payload, &mut self.wishes) {
-            self.count_unread(from, &error);
+    /// Does the work that the table has queued. Returns whether that may have caused more.
+    fn run_pending(&mut self, now: Instant) -> bool {
+        let mut table = self.table.lock();
+        let pending = table.take_pending();
+        if pending.unknown_sender.is_some() && !self.admission.is_deferring(&table.list) {
+            table.follow_ups.unknown = pending.unknown_sender;
         }
+        drop(table);
+        for conflict in pending.conflicts {
+            self.report.conflict(now, conflict);
+        }
+        self.effects.calls.extend(pending.calls);
+        for node_id in pending.spread {
+            self.detector.swim.pass_on(node_id);
+        }
+        if pending.refute {
+            self.detector.swim.rejoin();
+        }
+        self.detector.feed(pending.feed)
+    }
+
+    /// Reads or changes the table in one step.
+    pub(crate) fn with_table<T>(&mut self, now: Instant, work: impl FnOnce(&mut Table) -> T) -> T {
+        self.step(now, |this| work(&mut this.table.lock()))
+    }
+
+    pub(crate) fn take_effects(&mut self) -> Effects {
+        self.effects.conflicts = self.report.unpublished.take();
+        std::mem::take(&mut self.effects)
+    }
+
+    /// Handles a datagram, whatever its bytes are.
+    pub(crate) fn receive(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
+        self.report.counters.datagrams_received += 1;
+        if self.detector.swim.phase() == Phase::Left || self.is_ambiguous(now) {
+            return;
+        }
+        let cluster = self.table.lock().list.cluster();
+        self.step(now, |this| match this.encryption.open(cluster, datagram) {
+            Ok(payload) => {
+                if let Some(key) = payload.by {
+                    this.report.key_used(now, from, key);
+                }
+                this.read_payload(from, &payload.text, is_of_cluster(datagram));
+            }
+            Err(Dropped::Malformed) => this.report.counters.turned_malformed += 1,
+            Err(Dropped::Key(mismatch)) => this.key_mismatch(now, from, mismatch),
+            Err(Dropped::OtherCluster) => {
+                this.report.other_cluster(now, &mut this.table.lock(), from)
+            }
+        });
+    }
+
+    fn read_payload(&mut self, from: SocketAddr, payload: &[u8], is_of_cluster: bool) {
+        let news = read_news(payload, self.own().node_id);
+        if is_of_cluster && self.admission.is_deferring(&self.table.lock().list) {
+            return news
+                .into_iter()
+                .for_each(|it| self.admission.defer_news(it));
+        }
+        let changed = self.admission.apply_news(&mut self.table.lock(), news);
+        for node_id in changed {
+            self.detector.swim.pass_on(node_id);
+        }
+        if let Err(error) = self.detector.receive(payload) {
+            self.report.unread(from, &error);
+        }
+    }
+
+    pub(crate) fn next_wake(&self) -> Instant {
+        let tick = self.schedule.next_tick();
+        self.detector.next_wake().map_or(tick, |at| at.min(tick))
     }
 
     /// Does what is due.
     pub(crate) fn wake(&mut self, now: Instant) {
-        self.begin(now);
-        while let Some((at, due)) = self.timers.pop(now) {
-            let late = now.saturating_duration_since(at);
-            self.upkeep.note_lateness(late);
-            self.run_due(now, late, due);
+        self.step(now, |this| {
+            this.detector.wake(now, &mut this.effects.calls);
+            if now >= this.schedule.next_tick() {
+                this.tick(now);
+            }
+        });
+    }
+
+    fn tick(&mut self, now: Instant) {
+        self.schedule.tick(now);
+        self.table.lock().reap();
+        let is_active = self.detector.swim.phase() == Phase::Member && !self.is_ambiguous(now);
+        self.detector.tick(now, is_active);
+        if !is_active {
+            return;
         }
-        self.ping_again(now);
-        self.do_upkeep(now);
-        self.settle(now);
+        let failed = self.schedule.random_failed(now, &self.table.lock().list);
+        if let Some(member) = failed {
+            self.detector.swim.reconnect(member);
+        }
+        let (mut table, calls) = (self.table.lock(), &mut self.effects.calls);
+        let (wanted, size) = (
+            std::mem::take(&mut table.follow_ups),
+            self.detector.swim.size(),
+        );
+        calls.extend(self.schedule.follow_up(now, &wanted));
+        calls.extend(self.schedule.push_pull(now, &table.list, size));
     }
 
-    /// When `wake` is to be called next.
-    pub(crate) fn next_wake(&self) -> Instant {
-        let fixed = self.upkeep.next();
-        let timer = self.timers.next().unwrap_or(fixed);
-        let round = self.pace.next().unwrap_or(fixed);
-        let ward = self.ward.next().unwrap_or(fixed);
-        fixed.min(timer).min(round).min(ward)
+    /// The member list for a push/pull; `None` after this agent has left.
+    pub(crate) fn list(&self) -> Option<Message> {
+        self.detector.swim.copy_states();
+        let list = self.admission.outgoing(&self.table.lock())?;
+        (self.detector.swim.phase() != Phase::Left).then(|| Message::List(Box::new(list)))
     }
 
-    /// Changes what this agent says of itself, and spreads it at once. Who it is, which life it
-    /// is in and where it listens stay as they are.
-    ///
-    /// # Errors
-    /// The new word does not fit a datagram; the old one stands.
+    /// Answers the push/pull of a caller.
+    pub(crate) fn answer(&mut self, now: Instant, theirs: MemberList) -> Message {
+        let declined = self.push_pull(now, |it| it.accept(theirs)).err();
+        declined.or_else(|| self.list()).unwrap_or(Message::Leaving)
+    }
+
+    /// Handles a message of a push/pull in one step.
+    pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
+        self.step(now, |this| {
+            work(PushPull {
+                now,
+                phase: this.detector.swim.phase(),
+                table: &mut this.table.lock(),
+                admission: &mut this.admission,
+                report: &mut this.report,
+            })
+        })
+    }
+
+    /// Handles the result of [`Call::CheckSuspect`].
+    pub(crate) fn checked(&mut self, now: Instant, suspect: &Identity, check: Check) {
+        self.step(now, |this| {
+            if this.detector.checked(now, suspect, check) && check == Check::Answered {
+                let list = &this.table.lock().list;
+                this.report.answered_tcp_only(now, list, suspect.node_id);
+            }
+        });
+    }
+
+    /// Defers callers that name a cluster, until [`Self::open`].
+    pub(crate) fn reserve(&mut self) {
+        self.admission.reserve();
+    }
+
+    /// Merges what was deferred, unless the join sources have led to a cluster.
+    pub(crate) fn open(&mut self, now: Instant) {
+        self.push_pull(now, |mut it| it.merge_deferred());
+    }
+
+    pub(crate) fn heard_of(&mut self, now: Instant) -> BTreeSet<ClusterId> {
+        self.admission.heard_of(now, &self.table.lock())
+    }
+
+    fn is_ambiguous(&mut self, now: Instant) -> bool {
+        self.admission.is_ambiguous(now, &self.table.lock().list)
+    }
+
+    pub(crate) fn own(&self) -> Arc<Announcement> {
+        Arc::clone(self.table.lock().list.own())
+    }
+
+    /// Changes and broadcasts this agent's announcement, unless it would not fit a datagram.
     pub(crate) fn announce(
         &mut self,
         now: Instant,
         change: impl FnOnce(&mut Announcement),
     ) -> Result<(), GossipError> {
-        self.begin(now);
-        let old = &self.own;
-        let mut new = old.clone();
+        let old = self.own();
+        let mut new = Announcement::clone(&old);
         change(&mut new);
-        new.node_id = old.node_id;
-        new.generation = old.generation;
-        new.gossip_addr = old.gossip_addr;
-        new.version = old.version;
-        if new == *old {
-            return Ok(());
+        (new.node_id, new.gossip_addr) = (old.node_id, old.gossip_addr);
+        (new.generation, new.version) = (old.generation, old.version);
+        if new != *old {
+            new.version = old.version.saturating_add(1);
+            check_size(&new)?;
+            self.with_table(now, |table| table.set_own(new));
         }
-        new.version = old.version.saturating_add(1);
-        check_size(&new)?;
-        self.own = new.clone();
-        let foreign = {
-            let mut table = self.table.lock();
-            table.set_own(new.clone());
-            table.shed_foreign()
-        };
-        for node_id in foreign {
-            self.pass_on(node_id);
-        }
-        let renewal = self.swim.identity().life.renewal;
-        self.spread(&News::Says { says: new, renewal });
-        self.settle(now);
         Ok(())
     }
 
-    /// What this agent says of itself.
-    pub(crate) const fn own(&self) -> &Announcement {
-        &self.own
-    }
-
-    /// The keys and the cluster that frames are read and written with.
-    pub(crate) fn door(&self) -> (Door, Option<ClusterId>) {
-        (self.door.clone(), self.own.cluster)
-    }
-
-    /// Takes what the steps so far ask of the driver.
-    pub(crate) fn take_effects(&mut self) -> Effects {
-        std::mem::take(&mut self.effects)
-    }
-
-    /// Counters and gauges.
-    pub(crate) fn counters(&self) -> Counters {
-        let table = self.table.lock();
-        Counters {
-            members: table.count(|_| true),
-            failed: table.count(|status| status == MemberStatus::Failed),
-            left: table.count(|status| status == MemberStatus::Left),
-            health_score: self.upkeep.health_score(),
-            queued: self.backlog(),
-            ..self.counters
+    /// Announces that this agent leaves. A second call changes nothing.
+    pub(crate) fn begin_leave(&mut self, now: Instant) -> Notice {
+        if self.detector.swim.phase() == Phase::Member {
+            self.step(now, |this| this.detector.swim.begin_leave());
+        }
+        let doublings = (self.detector.swim.size() - 1).checked_ilog2();
+        Notice {
+            witness: self.schedule.random_alive(&self.table.lock().list),
+            wait: doublings.map_or(Duration::ZERO, |n| NOTICE + NOTICE_PER_DOUBLING * n),
         }
     }
 
-    /// The times that it was started with.
-    pub(crate) const fn tuning(&self) -> &Tuning {
-        &self.tuning
+    /// Declares this agent down. A second call repeats that, for members that missed it.
+    pub(crate) fn finish_leave(&mut self, now: Instant) {
+        self.step(now, |this| match this.detector.swim.phase() {
+            Phase::Member | Phase::Leaving => this.detector.swim.finish_leave(),
+            Phase::Left => this.detector.swim.gossip(),
+        });
     }
 
-    /// Counters to count what happens outside of the machine.
-    pub(crate) const fn counters_mut(&mut self) -> &mut Counters {
-        &mut self.counters
+    pub(crate) const fn encryption(&self) -> &Encryption {
+        &self.encryption
     }
-}
 
-impl std::fmt::Debug for Machine {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Machine")
-            .field("identity", self.swim.identity())
-            .field("phase", &self.phase)
-            .finish_non_exhaustive()
+    /// Replaces the keys. An agent that was started without a key stays unencrypted.
+    pub(crate) fn renew_keys(&mut self, keys: Keys) {
+        self.report.key_uses.retain(|key, _| keys.accepts(*key));
+        self.encryption.renew(keys);
     }
-}
 
-fn check_size(says: &Announcement) -> Result<(), GossipError> {
-    let (bytes, max) = (record_bytes(says), RECORD_BYTES_MAX);
-    if bytes > max {
-        return Err(GossipError::Large { bytes, max });
+    pub(crate) fn shown_keys(&self) -> Option<ShownKeys> {
+        Some(self.encryption.keys()?.shown(&self.report.key_uses))
     }
-    Ok(())
+
+    pub(crate) fn key_mismatch(&mut self, now: Instant, from: SocketAddr, mismatch: Mismatch) {
+        self.report
+            .key_mismatch(now, &self.table.lock().list, from, mismatch);
+    }
+
+    pub(crate) fn counters(&self) -> Counters {
+        Counters {
+            health_score: self.detector.health_score(),
+            is_torn: self.admission.was_ambiguous(),
+            encrypted: self.encryption.keys().is_some(),
+            queued: self.detector.swim.backlog(),
+            ..self.report.counters.with_members(&self.table.lock().list)
+        }
+    }
 }

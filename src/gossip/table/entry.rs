@@ -1,4 +1,4 @@
-//! One member in the table, and the status that follows from what is known of it.
+//! One member in the table, and its status.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,19 +6,22 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::gossip::identity::{Identity, Life};
-use crate::gossip::wire::{Intent, IntentKind, Line};
+use crate::gossip::wire::{Intent, IntentKind, Record};
 use crate::types::{Announcement, MemberStatus};
+
+/// How long a member that left stays in the list (Serf's `TombstoneTimeout`).
+pub(super) const LEFT_KEPT: Duration = Duration::from_hours(24);
 
 /// One member.
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
-    /// Its newest word.
+    /// Its newest announcement.
     pub(crate) says: Arc<Announcement>,
-    /// The renewal of its life.
+    /// How often its process has rejoined.
     pub(crate) renewal: u32,
     /// Its counter of refuted suspicions.
     pub(crate) incarnation: u16,
-    /// What the failure detector thinks of it.
+    /// Its state in the failure detector.
     pub(crate) state: foca::State,
     /// The newest intent about it.
     pub(crate) intent: Option<Intent>,
@@ -27,7 +30,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// A member that was just heard of, alive.
+    /// A new member, alive.
     pub(super) fn new(says: Announcement, renewal: u32) -> Self {
         Self {
             says: Arc::new(says),
@@ -40,12 +43,33 @@ impl Entry {
         }
     }
 
-    /// The life that it is in.
-    pub(crate) fn life(&self) -> Life {
-        Life {
-            generation: self.says.generation,
-            renewal: self.renewal,
+    /// The entry that a record about a member that is down describes.
+    pub(super) fn of_down(record: &Record, now: Instant) -> Self {
+        let mut entry = Self::new(record.says.clone(), record.renewal);
+        entry.observe(record.renewal, 0, record.state, now);
+        entry.backdate(record.down_for_s);
+        entry.intent = record.intent;
+        entry
+    }
+
+    /// This entry with a newer announcement of the same process, whose address cannot change.
+    pub(super) fn with(&self, mut says: Announcement) -> Self {
+        says.gossip_addr = self.says.gossip_addr;
+        let says = Arc::new(says);
+        Self { says, ..*self }
+    }
+
+    /// Whether the member has been down for long enough to be removed.
+    pub(super) fn is_expired(&self, now: Instant, failed_kept: Duration) -> bool {
+        match self.status() {
+            MemberStatus::Left => self.down_for(now) >= LEFT_KEPT,
+            MemberStatus::Failed => self.down_for(now) >= failed_kept,
+            MemberStatus::Alive | MemberStatus::Leaving => false,
         }
+    }
+
+    pub(crate) fn life(&self) -> Life {
+        self.identity().life
     }
 
     /// Its identity in the failure detector.
@@ -53,28 +77,28 @@ impl Entry {
         Identity::of(&self.says, self.renewal)
     }
 
-    /// The failure detector took it for down.
+    /// Whether the failure detector has declared it down.
     pub(crate) fn is_down(&self) -> bool {
         self.state == foca::State::Down
     }
 
-    /// Says whether this word takes the member's node id to another address, in a newer life. One
-    /// address is one process: a newer life where the old one was is a restart.
+    /// Whether another process announces this live member's node id from another address. Another
+    /// process at the same address is just a restart.
     pub(crate) fn is_claimed_by(&self, says: &Announcement) -> bool {
         !self.is_down()
             && says.generation != self.says.generation
             && says.gossip_addr != self.says.gossip_addr
     }
 
-    /// An operator had it forgotten, and it did not come back.
-    pub(crate) fn is_forgotten(&self) -> bool {
-        self.is_down() && self.meant() == Some(IntentKind::Prune)
+    /// Whether it was pruned and has not returned.
+    pub(crate) fn is_pruned(&self) -> bool {
+        self.is_down() && self.current_intent() == Some(IntentKind::Prune)
     }
 
-    /// How the list shows it. An intent of an operator takes hold of a member that is down and
-    /// of no other: forcing a live member has no lasting effect (agent reference, 2.9).
+    /// The status that users see. As in Consul, forcing a live member to leave has no lasting
+    /// effect.
     pub(crate) fn status(&self) -> MemberStatus {
-        match (self.is_down(), self.meant()) {
+        match (self.is_down(), self.current_intent()) {
             (false, Some(IntentKind::Leave)) => MemberStatus::Leaving,
             (false, Some(IntentKind::Forced | IntentKind::Prune) | None) => MemberStatus::Alive,
             (true, Some(_)) => MemberStatus::Left,
@@ -90,13 +114,14 @@ impl Entry {
         })
     }
 
-    /// What a push/pull says of it. Begun seconds count as whole ones: cut off, each agent that
-    /// hears of a member just before it forgets it would keep it for longer than the one before.
-    pub(super) fn line(&self, now: Instant) -> Line {
+    /// The record for a push/pull. The time is rounded up. Otherwise each agent would keep the
+    /// member a little longer than the one that it learned it from, and the member would never
+    /// expire.
+    pub(super) fn record(&self, now: Instant) -> Record {
         let down_for = self.down_for(now);
         let begun = u64::from(down_for.subsec_nanos() > 0);
         let down_for_s = down_for.as_secs().saturating_add(begun);
-        Line {
+        Record {
             says: Announcement::clone(&self.says),
             renewal: self.renewal,
             incarnation: self.incarnation,
@@ -106,15 +131,14 @@ impl Entry {
         }
     }
 
-    /// Takes over the failure detector's view; says whether that changed what the list shows.
+    /// Stores the failure detector's view.
     pub(super) fn observe(
         &mut self,
         renewal: u32,
         incarnation: u16,
         state: foca::State,
         now: Instant,
-    ) -> bool {
-        let before = self.status();
+    ) {
         (self.renewal, self.incarnation, self.state) = (renewal, incarnation, state);
         if self.is_down() {
             self.down_since.get_or_insert(now);
@@ -122,16 +146,15 @@ impl Entry {
             self.down_since = None;
             self.down_before = Duration::ZERO;
         }
-        before != self.status()
     }
 
-    /// Adds the time that it was down before this agent heard of it, as another member tells it.
+    /// Adds the time for which it was down before this agent learned of it.
     pub(super) fn backdate(&mut self, down_for_s: u32) {
         self.down_before = Duration::from_secs(u64::from(down_for_s));
     }
 
-    /// What is meant for the life that it is in.
-    fn meant(&self) -> Option<IntentKind> {
+    /// The intent, unless it is about an earlier life.
+    fn current_intent(&self) -> Option<IntentKind> {
         let intent = self.intent.filter(|intent| intent.life >= self.life());
         intent.map(|intent| intent.kind)
     }

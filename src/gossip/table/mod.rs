@@ -1,315 +1,344 @@
-//! The member table: what is known of whom, and what follows from that for the list that others
-//! see.
+//! The member table: applies announcements, intents and the failure detector's findings to the list.
 //!
-//! It holds three things per member: its own word (the newest), what the failure detector thinks
-//! of its life, and the newest intent about it. It does no I/O and reads no clock; the machine
-//! tells it the time. Nobody enters but by a word that the rules admit, and the failure detector
-//! hears only of those who entered: so a member of another cluster is never even probed.
+//! It does no I/O and reads no clock. The failure detector learns only of members that the rules
+//! admitted, so a member of another cluster is never probed.
 
 mod claims;
 mod entry;
-mod place;
-mod rules;
-mod upkeep;
+mod list;
+pub(super) mod rules;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use foca::State;
 use tokio::time::Instant;
 
 use self::claims::Claims;
+use super::call::{Call, FollowUps};
 use super::conflict::Conflict;
 use super::identity::Identity;
-use super::wire::{Intent, IntentKind, Line};
-use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, NodeName};
+use super::wire::{Intent, IntentKind, Record};
+use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
-pub(crate) use upkeep::Chores;
+pub(crate) use list::{List, by_name};
 
-/// What became of a word or an intent.
+/// Whether an announcement or intent changed the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Heard {
-    /// It was not known: pass it on.
+pub(crate) enum Update {
+    /// It did, and should be passed on.
     New,
-    /// It was known, or something newer was.
+    /// It was known, is outdated, or has to wait.
     Old,
 }
 
-/// All members that are known, this agent included.
+/// The work that changes of the table have caused.
+#[derive(Debug, Default)]
+pub(crate) struct Pending {
+    /// Updates for the failure detector.
+    pub(crate) feed: Vec<foca::Member<Identity>>,
+    /// Refusals to report.
+    pub(crate) conflicts: Vec<Conflict>,
+    /// Members whose entries are news to others.
+    pub(crate) spread: Vec<NodeId>,
+    pub(crate) calls: Vec<Call>,
+    /// The sender of a datagram that is not in the list.
+    pub(crate) unknown_sender: Option<SocketAddr>,
+    /// An operator forced this agent to leave; it has to announce that it is alive.
+    pub(crate) refute: bool,
+}
+
+/// The table, shared with the codec inside foca, which has to own its parts. Only one thread is in
+/// the state machine at a time, so the lock is never contended. It must not be held during a call
+/// to foca.
+#[derive(Debug, Clone)]
+pub(crate) struct SharedTable(Arc<Mutex<Table>>);
+
+impl SharedTable {
+    pub(crate) fn new(table: Table) -> Self {
+        Self(Arc::new(Mutex::new(table)))
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The list, what waits to enter it, and the work that its changes cause.
 #[derive(Debug)]
 pub(crate) struct Table {
-    own: NodeId,
-    entries: BTreeMap<NodeId, Entry>,
-    /// Names in lower case with who goes by them, so that a large merge stays cheap.
-    names: BTreeSet<(String, NodeId)>,
-    /// The cluster of this agent, or, while it is blank, of the members in its list.
-    cluster: Option<ClusterId>,
+    pub(crate) list: List,
+    pub(crate) claims: Claims,
+    pub(crate) pending: Pending,
+    pub(crate) follow_ups: FollowUps,
     now: Instant,
-    changed: bool,
-    feed: Vec<foca::Member<Identity>>,
-    conflicts: Vec<Conflict>,
-    stranger: Option<Identity>,
-    refute: bool,
-    claims: Claims,
-    /// How long a failed member is kept.
     failed_kept: Duration,
 }
 
 impl Table {
-    /// A table that holds this agent alone.
+    /// A table with only this agent.
     pub(crate) fn new(says: Announcement, now: Instant, failed_kept: Duration) -> Self {
-        let own = says.node_id;
-        let mut table = Self {
-            own,
-            entries: BTreeMap::new(),
-            names: BTreeSet::new(),
-            cluster: says.cluster,
-            now,
-            changed: true,
-            feed: Vec::new(),
-            conflicts: Vec::new(),
-            stranger: None,
-            refute: false,
+        Self {
+            list: List::new(says),
             claims: Claims::default(),
+            pending: Pending::default(),
+            follow_ups: FollowUps::default(),
+            now,
             failed_kept,
-        };
-        table.put(says, 0);
-        table
+        }
     }
 
-    /// Sets the time that the following calls happen at.
+    /// Sets the time of the following calls.
     pub(crate) const fn set_now(&mut self, now: Instant) {
         self.now = now;
     }
 
-    /// This agent's node id.
-    pub(crate) const fn own(&self) -> NodeId {
-        self.own
+    pub(crate) fn take_pending(&mut self) -> Pending {
+        std::mem::take(&mut self.pending)
     }
 
-    /// The cluster whose members are admitted: this agent's, or while it is blank that of its
-    /// list.
-    pub(crate) const fn cluster(&self) -> Option<ClusterId> {
-        self.cluster
+    /// All entries, as a push/pull sends them.
+    pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
+        self.list.iter().map(|entry| entry.record(self.now))
     }
 
-    /// One member's entry.
-    pub(crate) fn get(&self, node_id: NodeId) -> Option<&Entry> {
-        self.entries.get(&node_id)
-    }
-
-    /// All entries, forgotten ones included.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
-        self.entries.values()
-    }
-
-    /// Everybody else whom the failure detector takes for alive.
-    pub(crate) fn alive_others(&self) -> impl Iterator<Item = &Entry> {
-        self.iter()
-            .filter(|entry| entry.says.node_id != self.own && !entry.is_down())
-    }
-
-    /// The members that others see: neither forgotten ones nor former lives of a client.
-    fn shown(&self) -> impl Iterator<Item = &Entry> {
-        self.iter()
-            .filter(|entry| !entry.is_forgotten() && !self.is_succeeded(entry))
-    }
-
-    /// How many members of its list have a status that the test holds for.
-    pub(crate) fn count(&self, is_counted: impl Fn(MemberStatus) -> bool) -> usize {
-        self.shown()
-            .filter(|entry| is_counted(entry.status()))
-            .count()
-    }
-
-    /// The list for others to see, sorted by name.
-    pub(crate) fn members(&self) -> Vec<Member> {
-        let mut members: Vec<Member> = self
-            .shown()
-            .map(|entry| Member {
-                says: Arc::clone(&entry.says),
-                status: entry.status(),
-            })
-            .collect();
-        members.sort_unstable_by(|a, b| by_name(a).cmp(&by_name(b)));
-        members
-    }
-
-    /// Everything this agent knows, in the form of a push/pull.
-    pub(crate) fn lines(&self) -> impl Iterator<Item = Line> {
-        self.iter().map(|entry| entry.line(self.now))
-    }
-
-    /// Replaces this agent's own word.
+    /// Replaces this agent's announcement. If it names a cluster, members of other clusters, which
+    /// entered while this agent was blank, are pruned.
     pub(crate) fn set_own(&mut self, says: Announcement) {
-        if let Some(entry) = self.entries.get_mut(&self.own) {
-            entry.says = Arc::new(says);
-            self.changed = true;
+        let (node_id, ours) = (says.node_id, says.cluster);
+        if let Some(own) = self.list.get(says.node_id) {
+            self.list.insert(own.with(says));
         }
+        for foreign in self.find(|it| it.says.cluster.zip(ours).is_some_and(|(a, b)| a != b)) {
+            self.prune(foreign);
+        }
+        self.pending.spread.push(node_id);
     }
 
-    /// Hears a word, from its speaker or passed on.
-    ///
-    /// # Errors
-    /// The rules do not admit it; nothing changed.
-    pub(crate) fn hear(
+    /// Changes this agent's own state.
+    pub(crate) fn update_own(&mut self, change: impl FnOnce(&mut Entry)) {
+        self.list.update(self.list.own().node_id, change);
+    }
+
+    /// Applies an announcement from a datagram. A conflict changes nothing.
+    pub(crate) fn apply(
         &mut self,
         says: Announcement,
         renewal: u32,
-    ) -> Result<Heard, Box<Conflict>> {
-        self.place(says, renewal, foca::State::Alive)
+    ) -> Result<Update, Box<Conflict>> {
+        self.place(Record::alive(says, renewal))
     }
 
-    /// Hears all that another member knows of a member.
-    ///
-    /// # Errors
-    /// The rules do not admit it; nothing changed.
-    pub(crate) fn hear_line(&mut self, line: Line) -> Result<Heard, Box<Conflict>> {
-        let identity = line.identity();
-        let is_known = self.entries.contains_key(&identity.node_id);
-        let is_down = line.state == foca::State::Down;
-        if is_down && !is_known && self.is_past(&line) {
-            return Ok(Heard::Old);
+    /// Applies a record from a push/pull. A conflict changes nothing.
+    pub(crate) fn apply_record(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
+        let (identity, intent, down_for_s) = (record.identity(), record.intent, record.down_for_s);
+        let member = foca::Member::new(identity, record.incarnation, record.state);
+        let enters_down = record.state == State::Down && self.list.get(identity.node_id).is_none();
+        if enters_down && Entry::of_down(&record, self.now).is_expired(self.now, self.failed_kept) {
+            return Ok(Update::Old);
         }
-        let heard = self.place(line.says, line.renewal, line.state)?;
-        if let (false, true, Some(entry)) =
-            (is_known, is_down, self.entries.get_mut(&identity.node_id))
-        {
-            entry.backdate(line.down_for_s);
+        let update = self.place(record)?;
+        if enters_down {
+            self.list
+                .update(identity.node_id, |entry| entry.backdate(down_for_s));
         }
-        if self.admits(&identity) && self.is_worth_telling(&identity, line.incarnation, line.state)
-        {
-            self.feed
-                .push(foca::Member::new(identity, line.incarnation, line.state));
+        if self.list.contains(&identity) && self.is_news_to_detector(&member) {
+            self.pending.feed.push(member);
         }
-        match line.intent.map(|intent| self.hear_intent(intent)) {
-            Some(Heard::New) => Ok(Heard::New),
-            Some(Heard::Old) | None => Ok(heard),
+        match intent.map(|intent| self.apply_intent(intent)) {
+            Some(Update::New) => Ok(Update::New),
+            Some(Update::Old) | None => Ok(update),
         }
     }
 
-    /// Hears an intent. One about a member that is not known says nothing.
-    pub(crate) fn hear_intent(&mut self, intent: Intent) -> Heard {
-        let own = self.own;
-        let Some(entry) = self.entries.get_mut(&intent.node_id) else {
-            return Heard::Old;
+    /// Applies an intent; ignores it if the member is unknown.
+    pub(crate) fn apply_intent(&mut self, intent: Intent) -> Update {
+        let entry = self.list.get(intent.node_id);
+        let Some(entry) = entry.filter(|entry| intent.life >= entry.life()) else {
+            return Update::Old;
         };
-        if intent.life < entry.life() {
-            return Heard::Old;
-        }
-        if intent.node_id == own {
-            // Somebody else wants this living agent gone: it says that it is here.
+        if intent.node_id == self.list.own().node_id {
             let is_mine = entry.intent == Some(intent);
-            self.refute |= !is_mine && entry.status() == MemberStatus::Alive;
-            return Heard::Old;
+            self.pending.refute |= !is_mine && entry.status() == MemberStatus::Alive;
+            return Update::Old;
         }
         if entry.intent.is_some_and(|known| !intent.is_newer(&known)) {
-            return Heard::Old;
+            return Update::Old;
         }
-        entry.intent = Some(intent);
-        self.changed = true;
-        Heard::New
+        self.list
+            .update(intent.node_id, |entry| entry.intent = Some(intent));
+        Update::New
     }
 
-    /// Takes down what this agent itself intends.
-    pub(crate) fn intend_own(&mut self, kind: IntentKind) -> Option<Intent> {
-        let entry = self.entries.get_mut(&self.own)?;
-        let intent = Intent {
-            node_id: self.own,
-            life: entry.life(),
-            kind,
+    /// Stores an announcement if it is newer than the known one and the rules admit it.
+    fn place(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
+        let (says, own) = (&record.says, self.list.own());
+        let is_up = record.state != State::Down;
+        if says.node_id == own.node_id {
+            // An earlier process with this node id may still be running at its old address.
+            if says.generation < own.generation && says.gossip_addr != own.gossip_addr && is_up {
+                self.follow_ups.conflicting = Some(says.gossip_addr);
+            }
+            return rules::admit_own(&self.list, says).map(|()| Update::Old);
+        }
+        let (known, calls) = (self.list.get(says.node_id), &mut self.pending.calls);
+        let has_to_wait = match known {
+            Some(known) if !says.is_newer(&known.says) => return Ok(Update::Old),
+            Some(known) => known.is_claimed_by(says),
+            None => is_up && self.claims.waits_for_home(self.now, says, calls),
         };
-        entry.intent = Some(intent);
-        self.changed = true;
-        Some(intent)
+        if has_to_wait {
+            self.claims.hold(self.now, record);
+            return Ok(Update::Old);
+        }
+        rules::admit(&self.list, says, record.state)?;
+        match known.filter(|known| known.says.generation == says.generation) {
+            Some(known) => self.list.insert(known.with(record.says)),
+            None => self.add_process(record),
+        }
+        Ok(Update::New)
     }
 
-    /// Takes over what the failure detector thinks of another member. One that comes back while
-    /// somebody else goes by its name is a conflict to report: it needs no new word to return, so
-    /// the rules do not see it.
-    pub(crate) fn observe(&mut self, identity: &Identity, incarnation: u16, state: foca::State) {
-        if identity.node_id == self.own || !self.admits(identity) {
-            return;
+    /// Adds a new member, or the new process of a known one.
+    fn add_process(&mut self, record: Record) {
+        // The rules admit a taken name only at the holder's own address: its data directory was
+        // wiped. Waiting until the old member fails would keep the new one out for seconds.
+        let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
+        let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
+        for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
+            self.mark_down(&holder);
         }
-        let now = self.now;
-        let Some(entry) = self.entries.get_mut(&identity.node_id) else {
-            return;
-        };
-        let was_down = entry.is_down();
-        self.changed |= entry.observe(identity.life.renewal, incarnation, state, now);
-        let is_down = entry.is_down();
-        if was_down && !is_down {
-            let says = Arc::clone(&entry.says);
-            self.conflicts
-                .extend(self.admit_name(&says).err().map(|conflict| *conflict));
-        }
-        if !was_down && is_down {
-            self.grant_claim(identity.node_id);
-        }
+        let identity = record.identity();
+        let mut entry = Entry::new(record.says, record.renewal);
+        // An intent may arrive before the announcement of the process that it is about.
+        entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
+        entry.observe(record.renewal, 0, record.state, self.now);
+        self.list.insert(entry);
+        self.pending
+            .feed
+            .push(foca::Member::new(identity, 0, record.state));
     }
 
-    /// Takes over how the failure detector presents this agent itself.
-    pub(crate) fn observe_own(&mut self, renewal: u32, state: foca::State) {
-        let now = self.now;
-        if let Some(entry) = self.entries.get_mut(&self.own) {
-            self.changed |= entry.observe(renewal, 0, state, now);
-        }
-    }
-
-    /// Takes over the failure detector's counter of the suspicions that this agent refuted.
-    pub(crate) fn observe_own_incarnation(&mut self, incarnation: u16) {
-        if let Some(entry) = self.entries.get_mut(&self.own) {
-            entry.incarnation = incarnation;
-        }
-    }
-
-    /// This agent's counter of refuted suspicions.
-    pub(crate) fn own_incarnation(&self) -> u16 {
-        self.get(self.own).map_or(0, |entry| entry.incarnation)
-    }
-
-    /// The next live member in the order of node ids, the first one after the last; nobody unless
-    /// at least that many others live.
-    pub(crate) fn successor(&self, least: usize) -> Option<Identity> {
-        if self.alive_others().take(least).count() < least {
-            return None;
-        }
-        let mut after = self
-            .alive_others()
-            .filter(|entry| entry.says.node_id > self.own);
-        let next = after.next().or_else(|| self.alive_others().next());
-        next.map(Entry::identity)
-    }
-
-    /// Says whether this identity is the one that a known member announced. Anything else is a
-    /// stranger to the failure detector: a newer life whose word has not come yet, an older one
-    /// that is over, or somebody who was refused.
-    pub(crate) fn admits(&self, identity: &Identity) -> bool {
-        self.get(identity.node_id).is_some_and(|entry| {
-            entry.says.generation == identity.life.generation
-                && entry.says.gossip_addr == identity.addr
+    /// About this agent itself, the failure detector needs to know only what it has to refute.
+    fn is_news_to_detector(&self, member: &foca::Member<Identity>) -> bool {
+        let (node_id, renewal) = (member.id().node_id, member.id().life.renewal);
+        self.list.get(node_id).is_some_and(|it| {
+            if node_id == self.list.own().node_id {
+                return it.renewal == renewal && member.state() != State::Alive;
+            }
+            (it.renewal, it.incarnation, it.state)
+                != (renewal, member.incarnation(), member.state())
         })
     }
 
-    /// Remembers somebody who speaks without having been admitted.
-    pub(crate) const fn note_stranger(&mut self, identity: Identity) {
-        self.stranger = Some(identity);
+    /// Stores the failure detector's view of another member.
+    pub(crate) fn observe(&mut self, identity: &Identity, incarnation: u16, state: State) {
+        let (node_id, renewal, now) = (identity.node_id, identity.life.renewal, self.now);
+        if node_id == self.list.own().node_id || !self.list.contains(identity) {
+            return;
+        }
+        let was_down = self.list.get(node_id).is_some_and(Entry::is_down);
+        self.list
+            .update(node_id, |it| it.observe(renewal, incarnation, state, now));
+        match (was_down, state == State::Down, self.list.get(node_id)) {
+            // A member returns without a new announcement, so its name is checked here: another
+            // member may have taken it in the meantime.
+            (true, false, Some(entry)) => {
+                let conflict = rules::admit_name(&self.list, &entry.says).err();
+                self.pending.conflicts.extend(conflict.map(|it| *it));
+            }
+            (false, true, _) => self.grant_claim(node_id),
+            _ => {}
+        }
     }
 
-    /// Remembers a conflict for the report.
-    pub(crate) fn note_conflict(&mut self, conflict: Conflict) {
-        self.conflicts.push(conflict);
+    /// Stores the failure detector's view of this agent.
+    pub(crate) fn observe_own(&mut self, renewal: u32, state: State) {
+        let now = self.now;
+        self.update_own(|own| own.observe(renewal, 0, state, now));
     }
-}
 
-/// The order of the list for others.
-pub(crate) fn by_name(member: &Member) -> (&NodeName, NodeId) {
-    (&member.says.name, member.says.node_id)
-}
+    /// The live member whose node id this announcement claims from another address.
+    pub(crate) fn claimed(&self, says: &Announcement) -> Option<Identity> {
+        let known = self.list.get(says.node_id)?;
+        let is_claim = known.is_claimed_by(says) && says.is_newer(&known.says);
+        (is_claim && says.node_id != self.list.own().node_id).then(|| known.identity())
+    }
 
-fn name_key(says: &Announcement) -> (String, NodeId) {
-    (says.name.as_str().to_ascii_lowercase(), says.node_id)
+    /// Declares a member down, unless another process has its node id by now.
+    pub(crate) fn mark_down(&mut self, member: &Identity) {
+        if self.list.contains(member) {
+            self.pending.feed.push(foca::Member::down(*member));
+            self.observe(member, 0, State::Down);
+        }
+    }
+
+    /// Lets the failure detector suspect a member, which refutes that if it is alive.
+    pub(crate) fn suspect(&mut self, member: &Identity) {
+        let known = self.list.get(member.node_id);
+        if let Some(entry) = known.filter(|it| !it.is_down() && it.identity() == *member) {
+            let suspect = foca::Member::new(*member, entry.incarnation, State::Suspect);
+            self.pending.feed.push(suspect);
+        }
+    }
+
+    /// Ends the check of a member's home. If the member was not there, a waiting claim is granted.
+    pub(crate) fn forget_home(&mut self, node_id: NodeId) {
+        self.claims.forget_home(node_id);
+        if self.list.get(node_id).is_none() {
+            self.grant_claim(node_id);
+        }
+    }
+
+    fn grant_claim(&mut self, node_id: NodeId) {
+        match self.claims.take(self.now, node_id).map(|it| self.place(it)) {
+            Some(Ok(Update::New)) => self.pending.spread.push(node_id),
+            Some(Err(conflict)) => self.pending.conflicts.push(*conflict),
+            Some(Ok(Update::Old)) | None => {}
+        }
+    }
+
+    /// Removes the members that have been down for long enough.
+    pub(crate) fn reap(&mut self) {
+        for expired in self.find(|entry| entry.is_expired(self.now, self.failed_kept)) {
+            if expired.node_id != self.list.own().node_id {
+                self.list.remove(expired.node_id);
+                self.claims.take(self.now, expired.node_id);
+            }
+        }
+    }
+
+    /// Declares a member down and pruned, in all lists.
+    pub(crate) fn prune(&mut self, member: Identity) {
+        self.mark_down(&member);
+        self.apply_intent(Intent::about(member, IntentKind::Prune));
+        self.pending.spread.push(member.node_id);
+    }
+
+    /// Marks the members of this name as left or pruned if they are down. Returns whether the name
+    /// is known.
+    pub(crate) fn force_leave(&mut self, name: &str, prune: bool) -> bool {
+        let is_named =
+            |it: &Entry| !it.is_pruned() && it.says.name.as_str().eq_ignore_ascii_case(name);
+        let is_known = self.list.iter().any(is_named);
+        let kind = if prune {
+            IntentKind::Prune
+        } else {
+            IntentKind::Forced
+        };
+        for member in self.find(|entry| is_named(entry) && entry.is_down()) {
+            self.apply_intent(Intent::about(member, kind));
+            self.pending.spread.push(member.node_id);
+        }
+        is_known
+    }
+
+    fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Identity> {
+        let wanted = self.list.iter().filter(|entry| is_wanted(entry));
+        wanted.map(Entry::identity).collect()
+    }
 }

@@ -1,4 +1,4 @@
-//! Bytes of strangers.
+//! Malformed input.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
@@ -20,11 +20,11 @@ async fn send_stream(agent: &Gossip, bytes: &[u8]) {
     );
 }
 
-/// The agent still does what it is there for.
+/// The agent can still be joined.
 async fn assert_well(agent: &Gossip, key: Option<u8>) {
     let other = match key {
-        Some(key) => sealed(word("s9", 9), key),
-        None => start(word("s9", 9)),
+        Some(key) => encrypted(announcement("s9", 9), key),
+        None => start(announcement("s9", 9)),
     };
     join(&other, agent).await;
     until(agent, |members| alive(members).len() == 2).await;
@@ -41,8 +41,8 @@ async fn nine_hostile_bytes_end_nothing() {
     ];
     for key in [None, Some(5)] {
         let agent = match key {
-            Some(key) => sealed(word("s1", 1), key),
-            None => start(word("s1", 1)),
+            Some(key) => encrypted(announcement("s1", 1), key),
+            None => start(announcement("s1", 1)),
         };
         let socket = UdpSocket::bind(any_port()).await.unwrap();
         for bytes in hostile {
@@ -55,7 +55,7 @@ async fn nine_hostile_bytes_end_nothing() {
 
 #[tokio::test]
 async fn a_length_that_is_only_claimed_is_refused() {
-    let agent = start(word("s1", 1));
+    let agent = start(announcement("s1", 1));
     let header = [&b"QG\x01\x00"[..], &[0; 16]].concat();
     for claim in [u32::MAX, 1 << 30, 16_500] {
         let bytes = [&header[..], &claim.to_be_bytes()].concat();
@@ -66,13 +66,13 @@ async fn a_length_that_is_only_claimed_is_refused() {
 }
 
 #[tokio::test]
-async fn whoever_opens_streams_and_says_nothing_keeps_nobody_out() {
-    let agent = start(word("s1", 1));
+async fn silent_connections_do_not_block_joins() {
+    let agent = start(announcement("s1", 1));
     let mut silent = Vec::new();
     for _ in 0..400 {
         silent.push(TcpStream::connect(agent.local_addr()).await.unwrap());
     }
-    let other = start(word("s9", 9));
+    let other = start(announcement("s9", 9));
     let joined = other.join(&[agent.local_addr()]).await;
     assert!(joined.failed.is_empty(), "{joined:?}");
 }
@@ -91,7 +91,7 @@ async fn a_port_of_something_else_is_a_failed_address_with_a_hint() {
         let mut rest = Vec::new();
         drop(stream.read_to_end(&mut rest).await);
     });
-    let agent = start(word("s1", 1));
+    let agent = start(announcement("s1", 1));
     let report = agent.join(&[addr]).await;
     assert!(
         matches!(report.failed[0].1, GossipError::Malformed { .. }),
@@ -106,7 +106,7 @@ async fn a_port_where_nobody_listens_is_a_failed_address() {
     let free = std::net::TcpListener::bind(any_port()).unwrap();
     let addr = free.local_addr().unwrap();
     drop(free);
-    let agent = start(word("s1", 1));
+    let agent = start(announcement("s1", 1));
     let report = agent.join(&[addr]).await;
     assert_eq!(report.failed[0].1.to_string(), format!("dial tcp {addr}"));
 }
@@ -120,7 +120,7 @@ async fn a_port_that_accepts_and_stays_silent_is_given_up() {
             join_deadline: Duration::from_millis(100),
             ..brisk()
         },
-        ..config(word("s1", 1))
+        ..config(announcement("s1", 1))
     })
     .unwrap();
     let report = agent.join(&[addr]).await;
@@ -131,20 +131,20 @@ async fn a_port_that_accepts_and_stays_silent_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_word_too_large_for_a_datagram_is_refused() {
-    let mut large = word("s1", 1);
+async fn an_announcement_too_large_for_a_datagram_is_refused() {
+    let mut large = announcement("s1", 1);
     large.build = "x".repeat(2_000);
     let error = Gossip::start(config(large.clone())).unwrap_err();
     assert!(matches!(error, GossipError::Large { .. }), "{error}");
-    let agent = start(word("s1", 1));
+    let agent = start(announcement("s1", 1));
     let error = agent.announce(|says| says.build = large.build.clone());
     assert!(matches!(error, Err(GossipError::Large { .. })));
-    assert_eq!(agent.own().build, "0.1.0", "the old word stands");
+    assert_eq!(agent.own().build, "0.1.0", "the old announcement stands");
 }
 
 #[tokio::test]
-async fn an_address_that_is_nobodys_is_not_advertised() {
-    let mut nowhere = word("s1", 1);
+async fn an_address_that_is_unusable_is_not_advertised() {
+    let mut nowhere = announcement("s1", 1);
     nowhere.gossip_addr = "0.0.0.0:0".parse().unwrap();
     let error = Gossip::start(config(nowhere)).unwrap_err();
     assert!(matches!(error, GossipError::Advertise { .. }), "{error}");

@@ -5,7 +5,7 @@ use super::*;
 /// Agents that all see each other.
 async fn pool(count: u16) -> Vec<Gossip> {
     let agents: Vec<Gossip> = (1..=count)
-        .map(|n| start(word(&format!("s{n}"), n)))
+        .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
     for agent in &agents[1..] {
         join(agent, &agents[0]).await;
@@ -56,7 +56,7 @@ async fn a_leave_is_never_seen_as_a_failure() {
 }
 
 #[tokio::test]
-async fn who_is_killed_is_seen_as_failed_by_all() {
+async fn an_agent_that_is_killed_is_seen_as_failed_by_all() {
     let agents = pool(3).await;
     agents[2].stop().await;
     for agent in &agents[..2] {
@@ -66,14 +66,14 @@ async fn who_is_killed_is_seen_as_failed_by_all() {
 }
 
 #[tokio::test]
-async fn who_left_and_returns_in_a_new_life_is_alive() {
+async fn an_agent_that_left_and_returns_in_a_new_life_is_alive() {
     let agents = pool(3).await;
     agents[2].leave().await;
     agents[2].stop().await;
     until_status(&agents[0], "s3", MemberStatus::Left).await;
     let returned = start(Announcement {
         generation: 101,
-        ..word("s3", 3)
+        ..announcement("s3", 3)
     });
     join(&returned, &agents[1]).await;
     for agent in &agents[..2] {
@@ -90,7 +90,7 @@ async fn nobody_joins_with_or_through_an_agent_that_left() {
         out.failed[0].1,
         crate::gossip::GossipError::Stopped
     ));
-    let late = start(word("s3", 3));
+    let late = start(announcement("s3", 3));
     let into = late.join(&[agents[1].local_addr()]).await;
     assert!(matches!(
         into.failed[0].1,
@@ -123,12 +123,12 @@ async fn a_pruned_member_is_forgotten_by_everybody_and_may_return() {
     for agent in &agents[..2] {
         until(agent, |members| members.len() == 2).await;
     }
-    let newcomer = start(word("s4", 4));
+    let newcomer = start(announcement("s4", 4));
     join(&newcomer, &agents[1]).await;
     assert_eq!(newcomer.members().len(), 3, "forgotten for newcomers too");
     let returned = start(Announcement {
         generation: 101,
-        ..word("s3", 3)
+        ..announcement("s3", 3)
     });
     join(&returned, &agents[1]).await;
     until_status(&agents[0], "s3", MemberStatus::Alive).await;
@@ -145,29 +145,29 @@ async fn a_member_that_lives_is_not_disturbed_by_a_forced_leave() {
 }
 
 #[tokio::test]
-async fn the_room_ends_when_it_is_stopped() {
-    let agent = start(word("s1", 1));
+async fn gossip_ends_when_it_is_stopped() {
+    let agent = start(announcement("s1", 1));
     agent.stop().await;
     timeout(DEADLINE, agent.ended()).await.unwrap();
     let again = start(Announcement {
         gossip_addr: agent.local_addr(),
-        ..word("s1", 1)
+        ..announcement("s1", 1)
     });
     drop(again);
     let config = GossipConfig {
         bind: agent.local_addr(),
-        ..config(word("s1", 1))
+        ..config(announcement("s1", 1))
     };
     drop(agent);
     assert!(Gossip::start(config).is_ok(), "the port is free again");
 }
 
 #[tokio::test]
-async fn who_has_the_address_of_a_suspect_now_is_not_drawn_into_its_cluster() {
+async fn an_agent_that_has_the_address_of_a_suspect_now_is_not_drawn_into_its_cluster() {
     let of_cluster = |name, number| {
         start(Announcement {
             cluster: cluster(1),
-            ..word(name, number)
+            ..announcement(name, number)
         })
     };
     let (asker, dead) = (of_cluster("s1", 1), of_cluster("s2", 2));
@@ -178,7 +178,7 @@ async fn who_has_the_address_of_a_suspect_now_is_not_drawn_into_its_cluster() {
     drop(dead);
     let blank = Gossip::start(GossipConfig {
         bind,
-        ..config(word("blank", 3))
+        ..config(announcement("blank", 3))
     })
     .unwrap();
     // It is called and asked at the address that the blank agent has now.

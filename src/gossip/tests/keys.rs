@@ -5,7 +5,7 @@ use super::*;
 /// Joins an agent with some keys to one with others, and gives both.
 async fn meet(from: Keys, to: Keys) -> (Gossip, Gossip, Option<String>) {
     let make = |keys, name, number| {
-        let config = config(word(name, number));
+        let config = config(announcement(name, number));
         Gossip::start(GossipConfig {
             keys: Some(keys),
             ..config
@@ -19,7 +19,7 @@ async fn meet(from: Keys, to: Keys) -> (Gossip, Gossip, Option<String>) {
 }
 
 #[tokio::test]
-async fn agents_whose_keys_open_each_other_meet_and_see_the_other_key_in_use() {
+async fn agents_whose_keys_decrypt_each_other_meet_and_see_the_other_key_in_use() {
     let (old, new) = (keys(1, &[2]), keys(2, &[1]));
     for (from, to) in [(old.clone(), new.clone()), (new, old)] {
         let (from, to, error) = meet(from, to).await;
@@ -35,7 +35,7 @@ async fn agents_whose_keys_open_each_other_meet_and_see_the_other_key_in_use() {
 }
 
 #[tokio::test]
-async fn who_is_heard_and_does_not_hear_is_turned_away_and_both_sides_know_why() {
+async fn a_caller_that_lacks_the_primary_key_is_refused_and_both_sides_know_why() {
     for (from, to) in [(keys(1, &[]), keys(2, &[1])), (keys(2, &[1]), keys(1, &[]))] {
         let (from, to, error) = meet(from, to).await;
         let error = error.unwrap();

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test]
 async fn three_that_join_see_each_other() {
     let agents: Vec<Gossip> = (1..=3_u16)
-        .map(|n| start(word(&format!("s{n}"), n)))
+        .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
     join(&agents[1], &agents[0]).await;
     join(&agents[2], &agents[0]).await;
@@ -16,9 +16,9 @@ async fn three_that_join_see_each_other() {
 }
 
 #[tokio::test]
-async fn who_joins_two_strangers_brings_them_together() {
+async fn an_agent_that_joins_two_strangers_brings_them_together() {
     let agents: Vec<Gossip> = (1..=3_u16)
-        .map(|n| start(word(&format!("s{n}"), n)))
+        .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
     let addrs = [agents[0].local_addr(), agents[2].local_addr()];
     let report = agents[1].join(&addrs).await;
@@ -33,7 +33,7 @@ async fn who_joins_two_strangers_brings_them_together() {
 
 #[tokio::test]
 async fn ones_own_address_is_no_contact() {
-    let agent = start(word("s1", 1));
+    let agent = start(announcement("s1", 1));
     let report = agent.join(&[agent.local_addr()]).await;
     assert_eq!(report.own, [agent.local_addr()]);
     assert!(report.contacted.is_empty() && report.failed.is_empty());
@@ -42,7 +42,7 @@ async fn ones_own_address_is_no_contact() {
 
 #[tokio::test]
 async fn an_address_given_twice_is_joined_once() {
-    let (a, b) = (start(word("s1", 1)), start(word("s2", 2)));
+    let (a, b) = (start(announcement("s1", 1)), start(announcement("s2", 2)));
     let report = a.join(&[b.local_addr(), b.local_addr()]).await;
     assert_eq!(report.contacted.len(), 1);
 }
@@ -50,14 +50,14 @@ async fn an_address_given_twice_is_joined_once() {
 #[tokio::test]
 async fn a_list_that_comes_by_push_pull_shows_whole_or_not_at_all() {
     let old: Vec<Gossip> = (1..=8_u16)
-        .map(|n| start(word(&format!("s{n}"), n)))
+        .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
     for agent in &old[1..] {
         join(agent, &old[0]).await;
     }
     until(&old[0], |members| members.len() == 8).await;
 
-    let newcomer = start(word("s9", 9));
+    let newcomer = start(announcement("s9", 9));
     let mut list = newcomer.watch();
     let sizes = tokio::spawn(async move {
         let mut sizes = vec![list.borrow_and_update().len()];
@@ -75,7 +75,7 @@ async fn a_list_that_comes_by_push_pull_shows_whole_or_not_at_all() {
 #[tokio::test]
 async fn what_a_member_says_anew_reaches_all() {
     let agents: Vec<Gossip> = (1..=4_u16)
-        .map(|n| start(word(&format!("s{n}"), n)))
+        .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
     for agent in &agents[1..] {
         join(agent, &agents[0]).await;
@@ -92,9 +92,9 @@ async fn what_a_member_says_anew_reaches_all() {
 }
 
 #[tokio::test]
-async fn sealed_agents_meet_and_gossip() {
+async fn encrypted_agents_meet_and_gossip() {
     let agents: Vec<Gossip> = (1..=3_u16)
-        .map(|n| sealed(word(&format!("s{n}"), n), 7))
+        .map(|n| encrypted(announcement(&format!("s{n}"), n), 7))
         .collect();
     join(&agents[1], &agents[0]).await;
     join(&agents[2], &agents[0]).await;
@@ -106,13 +106,13 @@ async fn sealed_agents_meet_and_gossip() {
 }
 
 #[tokio::test]
-async fn who_restarts_elsewhere_is_the_same_member_at_the_new_address() {
-    let (a, old) = (start(word("s1", 1)), start(word("s2", 2)));
+async fn an_agent_that_restarts_elsewhere_is_the_same_member_at_the_new_address() {
+    let (a, old) = (start(announcement("s1", 1)), start(announcement("s2", 2)));
     join(&old, &a).await;
     old.stop().await;
     let new = start(Announcement {
         generation: 101,
-        ..word("s2", 2)
+        ..announcement("s2", 2)
     });
     join(&new, &a).await;
     let members = until(&a, |members| {

@@ -1,4 +1,4 @@
-//! The room over real sockets of the loopback.
+//! Gossip over real sockets on loopback.
 
 mod garbage;
 mod gone;
@@ -30,8 +30,8 @@ fn brisk() -> Tuning {
     }
 }
 
-/// The word of an agent that listens on any port.
-fn word(name: &str, number: u16) -> Announcement {
+/// The announcement of an agent that listens on any port.
+fn announcement(name: &str, number: u16) -> Announcement {
     Announcement {
         gossip_addr: any_port(),
         ..says(name, number)
@@ -58,7 +58,7 @@ fn start(announcement: Announcement) -> Gossip {
     Gossip::start(config(announcement)).unwrap()
 }
 
-fn sealed(announcement: Announcement, key: u8) -> Gossip {
+fn encrypted(announcement: Announcement, key: u8) -> Gossip {
     Gossip::start(GossipConfig {
         keys: Some(keys(key, &[])),
         ..config(announcement)
@@ -66,7 +66,7 @@ fn sealed(announcement: Announcement, key: u8) -> Gossip {
     .unwrap()
 }
 
-/// Keys made of these bytes: one seals, all open.
+/// Keys made of these bytes; the first is the primary one.
 fn keys(own: u8, accepted: &[u8]) -> Keys {
     let key = |byte: &u8| Key::new(&[*byte; 32]).unwrap();
     Keys::new(key(&own), accepted.iter().map(key).collect())
@@ -104,14 +104,14 @@ fn alive(members: &[Member]) -> Vec<&str> {
         .collect()
 }
 
-/// Joins one to another, and says whom it met.
+/// Joins one agent to another, and returns the node id that answered.
 async fn join(from: &Gossip, to: &Gossip) -> NodeId {
     let report = from.join(&[to.local_addr()]).await;
     assert!(report.failed.is_empty(), "{:?}", report.failed);
     report.contacted[0].1
 }
 
-/// Waits until this agent was refused by one of that kind.
+/// Waits until this agent was refused in this way.
 async fn until_told(gossip: &Gossip, by: RefusedBy) {
     let mut list = gossip.conflicts();
     let is_told =

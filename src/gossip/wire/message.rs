@@ -1,56 +1,89 @@
-//! Messages of a push/pull: the question is a picture, the answer a picture or a refusal.
+//! The requests and answers of TCP exchanges.
+
+use std::net::SocketAddr;
 
 use super::Malformed;
-use super::record::{Line, encode_line, take_line};
+use super::record::{Record, encode_record, take_record};
 use crate::gossip::conflict::Conflict;
-use crate::types::NodeId;
+use crate::gossip::error::GossipError;
+use crate::types::{ClusterId, NodeId};
 
-/// The most lines of one picture: twenty times the largest pool that was measured (gossip study).
-const LINES_MAX: usize = 20_000;
+/// The most records in one list: twenty times the largest cluster that was measured.
+const RECORDS_MAX: usize = 20_000;
 
-const KIND_PICTURE: u8 = 1;
+const KIND_LIST: u8 = 1;
 const KIND_OWN: u8 = 2;
 const KIND_REFUSED: u8 = 3;
 const KIND_LEAVING: u8 = 4;
-const KIND_ASKED: u8 = 5;
-const KIND_OTHER: u8 = 6;
-const KIND_EARLY: u8 = 7;
+const KIND_LIST_FOR: u8 = 5;
+const KIND_WRONG_NODE: u8 = 6;
+const KIND_DEFERRED: u8 = 7;
 
 /// The whole list of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Picture {
-    /// Who shows it.
-    pub(crate) from: Line,
-    /// Everybody else in it.
-    pub(crate) others: Vec<Line>,
+pub(crate) struct MemberList {
+    /// The sender.
+    pub(crate) from: Record,
+    /// All other members that it knows.
+    pub(crate) others: Vec<Record>,
+}
+
+impl MemberList {
+    /// The cluster of the sender, or else of the first live member that has one.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        let mut alive = self
+            .others
+            .iter()
+            .filter(|it| it.state != foca::State::Down);
+        let own = self.from.says.cluster;
+        own.or_else(|| alive.find_map(|record| record.says.cluster))
+    }
 }
 
 /// One message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// What I know.
-    Picture(Box<Picture>),
-    /// The same, for this member and no other: whoever else has its address now is not to take it
-    /// in.
-    Asked(NodeId, Box<Picture>),
-    /// You look for somebody else.
-    Other,
-    /// You are talking to yourself.
+    /// The request or the answer of a push/pull.
+    List(Box<MemberList>),
+    /// A push/pull request for one member. Another agent at its address must not merge the list.
+    ListFor(NodeId, Box<MemberList>),
+    /// The request is for another node.
+    WrongNode,
+    /// The caller has reached itself.
     Own,
-    /// I refuse you, and this is why.
+    /// The caller is refused.
     Refused(Box<Conflict>),
-    /// I am leaving and take no more members.
+    /// The listener is leaving and admits no more members.
     Leaving,
-    /// I have not heard my own sources yet, which come first.
-    Early,
+    /// The listener waits for its own join sources first.
+    Deferred,
 }
 
 impl Message {
     /// A list that is for one member only, if one is given.
     pub(crate) fn to(self, member: Option<NodeId>) -> Self {
         match (self, member) {
-            (Self::Picture(picture), Some(node_id)) => Self::Asked(node_id, picture),
+            (Self::List(list), Some(node_id)) => Self::ListFor(node_id, list),
             (message, _) => message,
+        }
+    }
+
+    /// The member list, if the message has one.
+    pub(crate) fn list(&self) -> Option<&MemberList> {
+        match self {
+            Self::List(list) | Self::ListFor(_, list) => Some(list),
+            _ => None,
+        }
+    }
+
+    /// The error for a caller that got this message instead of the answer that it asked for.
+    pub(crate) fn into_error(self, addr: SocketAddr) -> GossipError {
+        let what = "answer";
+        match self {
+            Self::Leaving => GossipError::LeavingThere { addr },
+            Self::Deferred => GossipError::Early { addr },
+            Self::WrongNode => GossipError::Elsewhere { addr },
+            _ => GossipError::Malformed { addr, what },
         }
     }
 
@@ -58,42 +91,42 @@ impl Message {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
-            Self::Picture(picture) => {
-                out.push(KIND_PICTURE);
-                encode_picture(picture, &mut out);
+            Self::List(list) => {
+                out.push(KIND_LIST);
+                encode_list(list, &mut out);
             }
-            Self::Asked(node_id, picture) => {
-                out.push(KIND_ASKED);
+            Self::ListFor(node_id, list) => {
+                out.push(KIND_LIST_FOR);
                 out.extend(node_id.bits().to_be_bytes());
-                encode_picture(picture, &mut out);
+                encode_list(list, &mut out);
             }
-            Self::Other => out.push(KIND_OTHER),
+            Self::WrongNode => out.push(KIND_WRONG_NODE),
             Self::Own => out.push(KIND_OWN),
             Self::Refused(conflict) => {
                 out.push(KIND_REFUSED);
                 out.extend(postcard::to_stdvec(conflict).unwrap_or_default());
             }
             Self::Leaving => out.push(KIND_LEAVING),
-            Self::Early => out.push(KIND_EARLY),
+            Self::Deferred => out.push(KIND_DEFERRED),
         }
         out
     }
 
-    /// Reads a message that fills its bytes.
+    /// Parses a message; trailing bytes are an error.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Malformed> {
         let malformed = Malformed { what: "message" };
         let (kind, body) = bytes.split_first().ok_or(malformed)?;
         match (*kind, body.is_empty()) {
-            (KIND_PICTURE, _) => Ok(Self::Picture(Box::new(parse_picture(body)?))),
-            (KIND_ASKED, _) => {
-                let (node_id, picture) = body.split_first_chunk().ok_or(malformed)?;
+            (KIND_LIST, _) => Ok(Self::List(Box::new(parse_list(body)?))),
+            (KIND_LIST_FOR, _) => {
+                let (node_id, list) = body.split_first_chunk().ok_or(malformed)?;
                 let node_id = NodeId::new(u128::from_be_bytes(*node_id));
-                Ok(Self::Asked(node_id, Box::new(parse_picture(picture)?)))
+                Ok(Self::ListFor(node_id, Box::new(parse_list(list)?)))
             }
-            (KIND_OTHER, true) => Ok(Self::Other),
+            (KIND_WRONG_NODE, true) => Ok(Self::WrongNode),
             (KIND_OWN, true) => Ok(Self::Own),
             (KIND_LEAVING, true) => Ok(Self::Leaving),
-            (KIND_EARLY, true) => Ok(Self::Early),
+            (KIND_DEFERRED, true) => Ok(Self::Deferred),
             (KIND_REFUSED, _) => match postcard::take_from_bytes(body) {
                 Ok((conflict, [])) => Ok(Self::Refused(Box::new(conflict))),
                 Ok(_) | Err(_) => Err(malformed),
@@ -103,26 +136,26 @@ impl Message {
     }
 }
 
-fn encode_picture(picture: &Picture, out: &mut Vec<u8>) {
-    encode_line(&picture.from, out);
-    for line in &picture.others {
-        encode_line(line, out);
+fn encode_list(list: &MemberList, out: &mut Vec<u8>) {
+    encode_record(&list.from, out);
+    for record in &list.others {
+        encode_record(record, out);
     }
 }
 
-fn parse_picture(bytes: &[u8]) -> Result<Picture, Malformed> {
+fn parse_list(bytes: &[u8]) -> Result<MemberList, Malformed> {
     let mut rest = bytes;
-    let from = take_line(&mut rest)?;
+    let from = take_record(&mut rest)?;
     let mut others = Vec::new();
     while !rest.is_empty() {
-        if others.len() >= LINES_MAX {
+        if others.len() >= RECORDS_MAX {
             return Err(Malformed {
-                what: "picture of too many lines",
+                what: "list of too many records",
             });
         }
-        others.push(take_line(&mut rest)?);
+        others.push(take_record(&mut rest)?);
     }
-    Ok(Picture { from, others })
+    Ok(MemberList { from, others })
 }
 
 #[cfg(test)]
@@ -131,12 +164,14 @@ mod tests {
 
     use super::*;
     use crate::gossip::conflict::{ConflictKind, Party};
-    use crate::gossip::testing::line;
+    use crate::gossip::testing::record;
 
-    fn picture(others: u16) -> Message {
-        Message::Picture(Box::new(Picture {
-            from: line("s0", 1),
-            others: (0..others).map(|n| line(&format!("s{n}"), n + 2)).collect(),
+    fn list(others: u16) -> Message {
+        Message::List(Box::new(MemberList {
+            from: record("s0", 1),
+            others: (0..others)
+                .map(|n| record(&format!("s{n}"), n + 2))
+                .collect(),
         }))
     }
 
@@ -145,18 +180,18 @@ mod tests {
         let conflict = Conflict {
             kind: ConflictKind::NodeName,
             ours: Party::unknown("10.0.0.1:1".parse().unwrap()),
-            theirs: Party::from(&line("s1", 1).says),
+            theirs: Party::from(&record("s1", 1).says),
             own: true,
             refused_by: None,
         };
         for message in [
-            picture(0),
-            picture(3),
-            picture(2).to(Some(NodeId::new(7))),
-            Message::Other,
+            list(0),
+            list(3),
+            list(2).to(Some(NodeId::new(7))),
+            Message::WrongNode,
             Message::Own,
             Message::Leaving,
-            Message::Early,
+            Message::Deferred,
             Message::Refused(Box::new(conflict)),
         ] {
             assert_eq!(Message::parse(&message.encode()), Ok(message));
@@ -165,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_message_with_a_byte_too_many_or_too_few_is_malformed() {
-        for message in [picture(2), Message::Own, Message::Leaving] {
+        for message in [list(2), Message::Own, Message::Leaving] {
             let bytes = message.encode();
             let (_, short) = bytes.split_last().unwrap();
             assert!(Message::parse(short).is_err());
@@ -174,14 +209,14 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_of_too_many_lines_is_malformed() {
-        let one = line("s1", 1);
-        let mut bytes = picture(0).encode();
-        for _ in 0..LINES_MAX {
-            encode_line(&one, &mut bytes);
+    fn a_list_of_too_many_records_is_malformed() {
+        let one = record("s1", 1);
+        let mut bytes = list(0).encode();
+        for _ in 0..RECORDS_MAX {
+            encode_record(&one, &mut bytes);
         }
         assert!(Message::parse(&bytes).is_ok());
-        encode_line(&one, &mut bytes);
+        encode_record(&one, &mut bytes);
         assert!(Message::parse(&bytes).is_err());
     }
 
@@ -198,8 +233,8 @@ mod tests {
         }
 
         #[test]
-        fn a_bent_picture_never_panics(at in any::<proptest::sample::Index>(), byte in any::<u8>()) {
-            let mut bytes = picture(3).encode();
+        fn a_corrupted_list_never_panics(at in any::<proptest::sample::Index>(), byte in any::<u8>()) {
+            let mut bytes = list(3).encode();
             let at = at.index(bytes.len());
             bytes[at] = byte;
             if let Ok(message) = Message::parse(&bytes) {

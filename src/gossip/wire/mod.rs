@@ -1,31 +1,33 @@
-//! What goes over the wire, and the only place that knows its bytes.
+//! The formats of datagrams and TCP messages, and their encryption.
 //!
-//! Everything here is bounded before it is read: a datagram by its size, a message by its size and
-//! its number of lines, a record by its size. A length that a peer claims allocates nothing; bytes
-//! do, when they are there (design, section 8).
+//! All sizes are limited before parsing. Memory is allocated for bytes that have arrived, never for
+//! a length that a peer claims.
 
 mod datagram;
 mod message;
+#[cfg(test)]
+mod pinned;
 mod record;
 mod stream;
 
-pub(crate) use datagram::{DATAGRAM_BYTES_MAX, Door, PAYLOAD_BYTES_MAX, Turned, is_of_cluster};
-pub(crate) use message::{Message, Picture};
+pub(crate) use datagram::{
+    DATAGRAM_BYTES_MAX, Dropped, Encryption, PAYLOAD_BYTES_MAX, is_of_cluster,
+};
+pub(crate) use message::{MemberList, Message};
 pub(crate) use record::{
-    Intent, IntentKind, Line, News, RECORD_BYTES_MAX, encode_news, is_reachable, parse_news,
-    record_bytes,
+    Intent, IntentKind, News, Record, check_size, encode_news, is_reachable, parse_news,
 };
 pub(crate) use stream::{
-    Complaint, Header, Side, StreamError, complain, read_body, read_header, write_message,
+    Header, Mismatch, Side, StreamError, read_body, read_header, write_message, write_mismatch,
 };
 
-/// The two bytes that everything of this room begins with.
+/// The first bytes of every datagram and TCP message.
 const MAGIC: [u8; 2] = *b"QG";
 
-/// The version of the wire. A peer of another version is refused at the door.
+/// The protocol version. Messages of another version are refused.
 const VERSION: u8 = 1;
 
-/// Bytes that are not what they claim to be.
+/// Bytes that cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed {what}")]
 pub(crate) struct Malformed {

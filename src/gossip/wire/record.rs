@@ -1,58 +1,68 @@
-//! Records about members: news, which datagrams carry, and lines, which a push/pull carries.
+//! Data about one member: news in datagrams, and records in a push/pull.
 
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 use super::Malformed;
+use crate::gossip::error::GossipError;
 use crate::gossip::identity::{Identity, Life};
 use crate::types::{Announcement, NodeId};
 
-/// The largest record in bytes. Chosen so that it fits a datagram together with the head of the
-/// failure detector (at most 220 bytes: three identities and counters) and the seal.
-pub(crate) const RECORD_BYTES_MAX: usize = 1_100;
+/// The largest record in bytes. It fits an encrypted datagram together with foca's header of at
+/// most 220 bytes.
+const RECORD_BYTES_MAX: usize = 1_100;
 
 /// The longest version of a program in bytes. Chosen: several times as long as a version of Cargo's
 /// with a suffix.
 const BUILD_BYTES_MAX: usize = 64;
 
-/// What a member is about to do, or is made to do, with one of its lives.
+/// Why a member leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum IntentKind {
-    /// An operator made a failed member a left one.
+    /// An operator marked a failed member as left.
     Forced,
-    /// The member said itself that it leaves.
+    /// The member announced that it leaves.
     Leave,
-    /// An operator wants the member forgotten.
+    /// The member is to be removed from all lists.
     Prune,
 }
 
-/// An intent and the life it is meant for; it says nothing of a newer life.
+/// An intent to leave. It applies to one life of a member, and not to later ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Intent {
     /// The member that it is about.
     pub(crate) node_id: NodeId,
     /// The life that it is about.
     pub(crate) life: Life,
-    /// What is meant.
+    /// Why it leaves.
     pub(crate) kind: IntentKind,
 }
 
 impl Intent {
-    /// Says whether this replaces the other of the same member.
+    pub(crate) const fn about(member: Identity, kind: IntentKind) -> Self {
+        let Identity { node_id, life, .. } = member;
+        Self {
+            node_id,
+            life,
+            kind,
+        }
+    }
+
+    /// Whether this replaces another intent about the same member.
     pub(crate) fn is_newer(&self, other: &Self) -> bool {
         (self.life, self.kind) > (other.life, other.kind)
     }
 }
 
-/// One piece of news, as it rides on datagrams.
+/// An item that is piggybacked on datagrams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum News {
-    /// The word of a member.
+    /// The announcement of a member.
     Says {
-        /// What it says.
+        /// The announcement.
         says: Announcement,
-        /// The renewal of the life in which it says so.
+        /// How often its process has rejoined.
         renewal: u32,
     },
     /// An intent about a member.
@@ -61,14 +71,14 @@ pub(crate) enum News {
 
 /// Everything that one member knows of another, as a push/pull carries it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Line {
-    /// What the member last said.
+pub(crate) struct Record {
+    /// The member's latest announcement.
     pub(crate) says: Announcement,
-    /// The renewal of its life.
+    /// How often its process has rejoined.
     pub(crate) renewal: u32,
     /// The failure detector's counter of refuted suspicions.
     pub(crate) incarnation: u16,
-    /// What the failure detector thinks of it.
+    /// Its state in the failure detector.
     pub(crate) state: foca::State,
     /// The newest intent about it.
     pub(crate) intent: Option<Intent>,
@@ -76,8 +86,8 @@ pub(crate) struct Line {
     pub(crate) down_for_s: u32,
 }
 
-impl Line {
-    /// The line about a member that nobody doubts.
+impl Record {
+    /// The record of a live member.
     pub(crate) const fn alive(says: Announcement, renewal: u32) -> Self {
         Self {
             says,
@@ -89,14 +99,23 @@ impl Line {
         }
     }
 
-    /// The identity that the line is about.
+    /// The member's identity.
     pub(crate) const fn identity(&self) -> Identity {
         Identity::of(&self.says, self.renewal)
     }
 }
 
-/// The bytes of a word about oneself in a datagram; the renewal counted at its longest.
-pub(crate) fn record_bytes(says: &Announcement) -> usize {
+/// Checks that an announcement fits a datagram.
+pub(crate) fn check_size(says: &Announcement) -> Result<(), GossipError> {
+    let (bytes, max) = (record_bytes(says), RECORD_BYTES_MAX);
+    if bytes > max {
+        return Err(GossipError::Large { bytes, max });
+    }
+    Ok(())
+}
+
+/// The size of an announcement as news, with the longest possible renewal.
+fn record_bytes(says: &Announcement) -> usize {
     let news = News::Says {
         says: says.clone(),
         renewal: u32::MAX,
@@ -104,13 +123,12 @@ pub(crate) fn record_bytes(says: &Announcement) -> usize {
     encode_news(&news).map_or(usize::MAX, |bytes| bytes.len())
 }
 
-/// The bytes of a piece of news. Gives nothing for one that cannot be written, which the types
-/// rule out.
+/// Encodes news. With these types, that cannot fail.
 pub(crate) fn encode_news(news: &News) -> Option<Vec<u8>> {
     postcard::to_stdvec(news).ok()
 }
 
-/// Reads a piece of news that fills its bytes.
+/// Parses news; trailing bytes are an error.
 pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
     let malformed = Malformed { what: "news" };
     if bytes.len() > RECORD_BYTES_MAX {
@@ -129,36 +147,35 @@ pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
     }
 }
 
-/// Appends a line.
-pub(super) fn encode_line(line: &Line, out: &mut Vec<u8>) {
-    if let Ok(bytes) = postcard::to_stdvec(line) {
+/// Appends a record.
+pub(super) fn encode_record(record: &Record, out: &mut Vec<u8>) {
+    if let Ok(bytes) = postcard::to_stdvec(record) {
         out.extend_from_slice(&bytes);
     }
 }
 
-/// Takes the first line off the bytes.
-pub(super) fn take_line(bytes: &mut &[u8]) -> Result<Line, Malformed> {
-    let malformed = Malformed { what: "line" };
-    let (line, rest): (Line, _) =
+/// Takes the first record off the bytes.
+pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
+    let malformed = Malformed { what: "record" };
+    let (record, rest): (Record, _) =
         postcard::take_from_bytes(bytes).map_err(|_postcard| malformed)?;
     *bytes = rest;
-    if is_sound(&line.says) && record_bytes(&line.says) <= RECORD_BYTES_MAX {
-        Ok(line)
+    if is_sound(&record.says) && record_bytes(&record.says) <= RECORD_BYTES_MAX {
+        Ok(record)
     } else {
         Err(malformed)
     }
 }
 
-/// A member that cannot be reached at what it says would make others talk to themselves, or to
-/// everybody. Its version stands in tables and logs.
+/// An address like `0.0.0.0` would make agents call themselves. The version is printed in tables
+/// and logs, so it must be short and printable.
 fn is_sound(says: &Announcement) -> bool {
     let build = says.build.as_bytes();
     let is_version = build.len() <= BUILD_BYTES_MAX && build.iter().all(u8::is_ascii_graphic);
     is_reachable(says.gossip_addr) && is_version
 }
 
-/// Says whether an address can be one process's: it has a port and is neither unspecified nor a
-/// group.
+/// Whether an address has a port and is neither unspecified nor multicast.
 pub(crate) const fn is_reachable(addr: SocketAddr) -> bool {
     let ip = addr.ip();
     addr.port() != 0 && !ip.is_unspecified() && !ip.is_multicast()
@@ -178,11 +195,11 @@ mod tests {
             life: Life::default(),
             kind: IntentKind::Leave,
         };
-        let word = News::Says {
+        let announcement = News::Says {
             says: says("s1", 1),
             renewal: 3,
         };
-        for news in [word, News::Intent(intent)] {
+        for news in [announcement, News::Intent(intent)] {
             let bytes = encode_news(&news).unwrap();
             assert_eq!(parse_news(&bytes), Ok(news));
             assert!(parse_news(&bytes[1..]).is_err(), "cut in front");
@@ -206,10 +223,10 @@ mod tests {
             ("1 0", false),
             ("\u{202e}1", false),
         ] {
-            let mut word = says("s1", 1);
-            word.build = build.to_owned();
+            let mut announcement = says("s1", 1);
+            announcement.build = build.to_owned();
             let news = News::Says {
-                says: word,
+                says: announcement,
                 renewal: 0,
             };
             let bytes = encode_news(&news).unwrap();
@@ -218,12 +235,12 @@ mod tests {
     }
 
     #[test]
-    fn a_word_with_an_address_that_is_nobodys_is_malformed() {
+    fn an_announcement_with_an_address_that_is_unusable_is_malformed() {
         for addr in ["0.0.0.0:1", "127.0.0.1:0", "224.0.0.1:5", "[::]:7"] {
-            let mut word = says("s1", 1);
-            word.gossip_addr = addr.parse().unwrap();
+            let mut announcement = says("s1", 1);
+            announcement.gossip_addr = addr.parse().unwrap();
             let news = News::Says {
-                says: word,
+                says: announcement,
                 renewal: 0,
             };
             let bytes = encode_news(&news).unwrap();
@@ -232,12 +249,12 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_would_fit_no_datagram_is_malformed() {
-        let mut word = says("s1", 1);
-        word.build = "x".repeat(RECORD_BYTES_MAX);
-        assert!(record_bytes(&word) > RECORD_BYTES_MAX);
+    fn an_announcement_that_would_fit_no_datagram_is_malformed() {
+        let mut announcement = says("s1", 1);
+        announcement.build = "x".repeat(RECORD_BYTES_MAX);
+        assert!(record_bytes(&announcement) > RECORD_BYTES_MAX);
         let news = News::Says {
-            says: word,
+            says: announcement,
             renewal: 0,
         };
         assert!(parse_news(&encode_news(&news).unwrap()).is_err());
@@ -269,9 +286,9 @@ mod tests {
                 prop_assert_eq!(parse_news(&again), Ok(news));
             }
             let mut rest = &bytes[..];
-            if let Ok(line) = take_line(&mut rest) {
+            if let Ok(record) = take_record(&mut rest) {
                 prop_assert!(rest.len() < bytes.len());
-                prop_assert!(record_bytes(&line.says) <= RECORD_BYTES_MAX);
+                prop_assert!(record_bytes(&record.says) <= RECORD_BYTES_MAX);
             }
         }
     }

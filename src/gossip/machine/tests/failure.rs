@@ -5,7 +5,7 @@ use crate::gossip::wire::{Intent, IntentKind};
 use crate::types::NodeId;
 
 #[test]
-fn a_failure_is_found_within_five_seconds_in_a_small_pool() {
+fn a_failure_is_found_within_five_seconds_in_a_small_cluster() {
     for number in [2_u16, 3, 5] {
         for victim_dies_after_ms in [0, 300, 900, 1_700] {
             let mut world = World::of(number + 1);
@@ -45,7 +45,7 @@ fn a_failed_member_is_forgotten_once_it_was_kept_for_its_time() {
 }
 
 #[test]
-fn a_quiet_pool_stays_as_it_is_and_costs_little() {
+fn a_quiet_cluster_stays_as_it_is_and_costs_little() {
     let mut world = World::of(5);
     world.pass(Duration::from_secs(10));
     let (datagrams, wakes) = (world.datagrams, world.wakes);
@@ -55,7 +55,7 @@ fn a_quiet_pool_stays_as_it_is_and_costs_little() {
     let seconds = minutes * 60 * 5;
     let per_second = |total: u64| f64::from(u32::try_from(total / seconds * 10).unwrap()) / 10.0;
     let (datagrams, wakes) = (world.datagrams - datagrams, world.wakes - wakes);
-    // A probe and a look at the ward each second, and as many answers.
+    // A random probe and a ring probe each second, and their acknowledgements.
     assert!(
         datagrams <= seconds * 4 + 50,
         "{} per agent and second",
@@ -84,7 +84,7 @@ fn a_quarter_of_all_datagrams_may_be_lost_without_a_false_failure() {
 }
 
 #[test]
-fn who_hears_no_datagram_but_answers_streams_has_not_failed() {
+fn an_agent_that_hears_no_datagram_but_answers_streams_has_not_failed() {
     let mut world = World::of(3);
     world.loss_percent = 100;
     world.pass(Duration::from_secs(30));
@@ -92,7 +92,7 @@ fn who_hears_no_datagram_but_answers_streams_has_not_failed() {
 }
 
 #[test]
-fn a_torn_pool_is_whole_again_within_ten_seconds() {
+fn a_partitioned_cluster_is_whole_again_within_ten_seconds() {
     let mut world = World::of(6);
     world.pass(Duration::from_secs(5));
     for a in 1..=3 {
@@ -116,9 +116,9 @@ fn a_member_that_was_only_cut_off_returns_without_a_restart() {
     world.cut(3, 2);
     world.pass(Duration::from_secs(30));
     assert_eq!(world.status(1, "s3"), Some(MemberStatus::Failed));
-    world
-        .step(1, |machine, now| machine.force_leave(now, "s3", false))
-        .unwrap();
+    world.step(1, |it, now| {
+        it.with_table(now, |table| table.force_leave("s3", false))
+    });
     assert_eq!(world.status(2, "s3"), Some(MemberStatus::Left));
     world.cut.clear();
     // Left members are not looked for; the one that was cut off looks for the others.
@@ -136,17 +136,20 @@ fn a_member_that_was_only_cut_off_returns_without_a_restart() {
 #[test]
 fn a_forced_leave_of_a_living_member_has_no_lasting_effect() {
     let mut world = World::of(3);
-    let life = world.machines[&addr(3)].swim.identity().life;
+    let life = world.machines[&addr(3)]
+        .detector
+        .swim
+        .foca()
+        .identity()
+        .life;
     let intent = Intent {
         node_id: NodeId::new(3),
         life,
         kind: IntentKind::Forced,
     };
     world.step(1, |machine, now| {
-        machine.begin(now);
-        machine.table.lock().hear_intent(intent);
-        machine.spread(&News::Intent(intent));
-        machine.settle(now);
+        machine.detector.swim.broadcast(&News::Intent(intent));
+        machine.with_table(now, |table| table.apply_intent(intent));
     });
     world.pass(Duration::from_secs(5));
     assert!(world.all_see_all());
@@ -160,23 +163,34 @@ fn a_forced_leave_of_a_living_member_has_no_lasting_effect() {
 #[test]
 fn a_living_agent_that_is_told_to_leave_says_that_it_is_here() {
     let mut world = World::of(3);
-    let life = world.machines[&addr(3)].swim.identity().life;
+    let life = world.machines[&addr(3)]
+        .detector
+        .swim
+        .foca()
+        .identity()
+        .life;
     // The first wrongly believes that the third is down.
-    let own = Identity::of(world.machines[&addr(3)].own(), 0);
-    world
-        .step(1, |machine, now| {
-            machine.begin(now);
-            machine.feed(vec![foca::Member::down(own)]);
-            machine.observe();
-            machine.force_leave(now, "s3", true)
-        })
-        .unwrap();
+    let own = Identity::of(&world.machines[&addr(3)].own(), 0);
+    world.step(1, |machine, now| {
+        machine.with_table(now, |table| {
+            table.mark_down(&own);
+            assert!(table.force_leave("s3", true));
+        });
+    });
     assert!(
         world
             .until(Duration::from_secs(10), World::all_see_all)
             .is_some()
     );
-    assert!(world.machines[&addr(3)].swim.identity().life > life);
+    assert!(
+        world.machines[&addr(3)]
+            .detector
+            .swim
+            .foca()
+            .identity()
+            .life
+            > life
+    );
 }
 
 #[test]

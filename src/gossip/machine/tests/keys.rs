@@ -1,10 +1,10 @@
-//! Keys that change while datagrams go to and fro. Streams have no seal in this world.
+//! Key rotation while datagrams are exchanged. Push/pulls are not encrypted in these tests.
 
 use super::*;
 use crate::gossip::key::{Fingerprint, Key};
 use crate::gossip::keys::{KeyUse, Keys};
 
-/// So long that everybody speaks to everybody.
+/// Long enough for all agents to exchange datagrams.
 const WHILE: Duration = Duration::from_secs(10);
 
 fn key(byte: u8) -> Key {
@@ -20,7 +20,7 @@ fn three() -> World {
     let mut world = World::new();
     for number in 1..=3 {
         let says = says(&format!("s{number}"), number);
-        world.start_behind(Door::new(Some(keys(1, &[]))), says);
+        world.start_behind(Encryption::new(Some(keys(1, &[]))), says);
         if number > 1 {
             world.exchange(addr(number), addr(1)).unwrap();
         }
@@ -29,7 +29,7 @@ fn three() -> World {
     world
 }
 
-/// Gives the agents other keys, one after the other, and sees that nobody is ever missed.
+/// Replaces the keys of one agent after the other, and checks that no member fails.
 fn renew(world: &mut World, numbers: impl IntoIterator<Item = u16>, keys: &Keys) {
     for number in numbers {
         world.step(number, |machine, _| machine.renew_keys(keys.clone()));
@@ -42,14 +42,14 @@ fn turned(world: &World) -> u64 {
     machines.map(|machine| machine.counters().turned_key).sum()
 }
 
-/// What an agent shows of the keys that do not seal there.
+/// The use of an agent's keys that only decrypt.
 fn uses(world: &World, number: u16) -> Vec<(Fingerprint, Option<KeyUse>)> {
     let shown = world.machines[&addr(number)].shown_keys().unwrap();
     shown.accepted
 }
 
 #[test]
-fn a_key_is_changed_in_three_rounds_and_every_datagram_is_opened() {
+fn a_key_is_changed_in_three_rounds_and_every_datagram_is_decrypted() {
     let mut world = three();
     for (own, accepted) in [(1, &[2][..]), (2, &[1]), (2, &[])] {
         renew(&mut world, 1..=3, &keys(own, accepted));
@@ -60,7 +60,7 @@ fn a_key_is_changed_in_three_rounds_and_every_datagram_is_opened() {
 }
 
 #[test]
-fn a_key_that_is_changed_without_rounds_is_not_opened() {
+fn a_key_that_is_changed_without_rounds_is_not_decrypted() {
     let mut world = three();
     world.step(1, |machine, _| machine.renew_keys(keys(2, &[])));
     world.pass(WHILE);
@@ -68,7 +68,7 @@ fn a_key_that_is_changed_without_rounds_is_not_opened() {
 }
 
 #[test]
-fn who_still_seals_with_the_old_key_is_seen_until_he_does_not() {
+fn a_member_is_reported_for_as_long_as_it_uses_the_old_key() {
     let mut world = three();
     renew(&mut world, 1..=3, &keys(1, &[2]));
     let (old, new) = (key(1).fingerprint(), key(2).fingerprint());
@@ -86,7 +86,7 @@ fn who_still_seals_with_the_old_key_is_seen_until_he_does_not() {
     let before = uses(&world, 1);
     world.pass(WHILE);
     assert_eq!(uses(&world, 1), before);
-    // It goes with its key.
+    // The record of a key's use is removed with the key.
     renew(&mut world, 1..=1, &keys(2, &[]));
     renew(&mut world, 1..=1, &keys(2, &[1]));
     assert_eq!(uses(&world, 1), [(old, None)]);

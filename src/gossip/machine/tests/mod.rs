@@ -1,4 +1,4 @@
-//! Many machines on a wire of their own, in virtual time.
+//! State machines on a simulated network, in virtual time.
 
 mod crowd;
 mod failure;
@@ -14,11 +14,13 @@ use rand::RngExt;
 
 use super::*;
 use crate::gossip::ConflictKind;
+use crate::gossip::call::Partner;
 use crate::gossip::testing::says;
-use crate::gossip::wire::Message;
+use crate::gossip::wire::{Message, News};
+use crate::types::{MemberStatus, NodeId};
 
 /// How an answer is taken.
-type Take = fn(&mut Machine, Instant, SocketAddr, Message) -> Result<Partner, GossipError>;
+type Take = fn(PushPull<'_>, SocketAddr, Message) -> Result<Partner, GossipError>;
 
 /// Machines by address, and what lies between them.
 struct World {
@@ -28,7 +30,7 @@ struct World {
     cut: BTreeSet<(SocketAddr, SocketAddr)>,
     /// How many of a hundred datagrams are lost.
     loss_percent: u32,
-    dice: StdRng,
+    rng: StdRng,
     datagrams: u64,
     wakes: u64,
     exchanges: u64,
@@ -46,7 +48,7 @@ impl World {
             machines: BTreeMap::new(),
             cut: BTreeSet::new(),
             loss_percent: 0,
-            dice: StdRng::seed_from_u64(7),
+            rng: StdRng::seed_from_u64(7),
             datagrams: 0,
             wakes: 0,
             exchanges: 0,
@@ -70,17 +72,17 @@ impl World {
     }
 
     fn start_with(&mut self, announcement: Announcement, tuning: Tuning) {
-        self.start_so(Door::new(None), announcement, tuning);
+        self.start_so(Encryption::new(None), announcement, tuning);
     }
 
-    fn start_behind(&mut self, door: Door, announcement: Announcement) {
-        self.start_so(door, announcement, Tuning::default());
+    fn start_behind(&mut self, encryption: Encryption, announcement: Announcement) {
+        self.start_so(encryption, announcement, Tuning::default());
     }
 
-    fn start_so(&mut self, door: Door, announcement: Announcement, tuning: Tuning) {
+    fn start_so(&mut self, encryption: Encryption, announcement: Announcement, tuning: Tuning) {
         let addr = announcement.gossip_addr;
         let rng = StdRng::seed_from_u64(u64::from(addr.port()));
-        let machine = Machine::new(announcement, door, tuning, (rng, self.now));
+        let machine = Machine::new(announcement, encryption, tuning, (rng, self.now));
         self.machines.insert(addr, machine.unwrap());
         self.deliver();
     }
@@ -103,7 +105,7 @@ impl World {
 
     fn members(&self, number: u16) -> BTreeMap<String, MemberStatus> {
         let table = self.machines[&addr(number)].table.lock();
-        let members = table.members().into_iter();
+        let members = table.list.members().into_iter();
         members
             .map(|m| (m.says.name.to_string(), m.status))
             .collect()
@@ -114,13 +116,18 @@ impl World {
     }
 
     fn conflicts(&mut self, number: u16) -> Vec<ConflictKind> {
-        let log = &mut self.machines.get_mut(&addr(number)).unwrap().conflicts;
+        let log = &mut self
+            .machines
+            .get_mut(&addr(number))
+            .unwrap()
+            .report
+            .conflicts;
         let later = self.now + Duration::from_mins(1);
         let list = log.publish(later).unwrap_or_default();
         list.iter().map(|seen| seen.conflict.kind).collect()
     }
 
-    /// Says whether everybody who runs sees exactly those who run, and sees them alive.
+    /// Whether each running agent lists exactly the running agents, as alive.
     fn all_see_all(&self) -> bool {
         let running = self.machines.len();
         self.machines.keys().all(|addr| {
@@ -130,7 +137,7 @@ impl World {
         })
     }
 
-    /// Lets time pass until it is so, and says how long that took; nothing if it never is.
+    /// Runs until a condition holds and returns how long that took; `None` after the limit.
     fn until(&mut self, limit: Duration, is_so: impl Fn(&Self) -> bool) -> Option<Duration> {
         let begin = self.now;
         let end = begin + limit;
@@ -161,7 +168,7 @@ impl World {
         self.deliver();
     }
 
-    /// Delivers until nobody has anything to say.
+    /// Delivers messages until there are none left.
     fn deliver(&mut self) {
         let mut calm = false;
         while !calm {
@@ -169,12 +176,12 @@ impl World {
             let froms: Vec<SocketAddr> = self.machines.keys().copied().collect();
             for from in froms {
                 let effects = self.machines.get_mut(&from).unwrap().take_effects();
-                calm &= effects.datagrams.is_empty() && effects.errands.is_empty();
+                calm &= effects.datagrams.is_empty() && effects.calls.is_empty();
                 for (to, datagram) in effects.datagrams {
                     self.send(from, to, &datagram);
                 }
-                for errand in effects.errands {
-                    self.run(from, errand);
+                for call in effects.calls {
+                    self.run(from, call);
                 }
             }
         }
@@ -183,7 +190,7 @@ impl World {
     fn send(&mut self, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
         assert!(datagram.len() <= crate::gossip::wire::DATAGRAM_BYTES_MAX);
         self.datagrams += 1;
-        let lost = self.dice.random_range(0..100) < self.loss_percent;
+        let lost = self.rng.random_range(0..100) < self.loss_percent;
         if lost || self.cut.contains(&(from, to)) {
             return;
         }
@@ -192,45 +199,48 @@ impl World {
         }
     }
 
-    fn run(&mut self, from: SocketAddr, errand: Errand) {
-        match errand {
-            Errand::Exchange(to) => drop(self.call(from, to)),
-            Errand::Meet(to, wanted) => self.meet(from, to, wanted),
-            Errand::Recall(home, wanted) => {
+    fn run(&mut self, from: SocketAddr, call: Call) {
+        match call {
+            Call::Exchange(to) => drop(self.call(from, to)),
+            Call::ExchangeWith(to, wanted) => self.meet(from, to, wanted),
+            Call::CheckHome(home, wanted) => {
                 self.meet(from, home, wanted);
                 let now = self.now;
-                self.machines.get_mut(&from).unwrap().recalled(now, wanted);
+                self.machines
+                    .get_mut(&from)
+                    .unwrap()
+                    .with_table(now, |table| table.forget_home(wanted));
             }
-            Errand::Confirm(suspect) => {
+            Call::CheckSuspect(suspect) => {
                 let is_there = self.call(from, suspect.addr).is_ok();
-                let answered = match (is_there, self.machines.contains_key(&suspect.addr)) {
-                    (true, _) => Answered::There,
-                    (false, true) => Answered::Unreachable,
-                    (false, false) => Answered::Gone,
+                let check = match (is_there, self.machines.contains_key(&suspect.addr)) {
+                    (true, _) => Check::Answered,
+                    (false, true) => Check::Unreachable,
+                    (false, false) => Check::Gone,
                 };
                 let now = self.now;
                 let machine = self.machines.get_mut(&from).unwrap();
-                machine.asked(now, &suspect, answered);
+                machine.checked(now, &suspect, check);
             }
         }
     }
 
-    /// A push/pull with a member, and with nobody else who has its address.
+    /// A push/pull with a member, unless another agent has its address.
     fn meet(&mut self, from: SocketAddr, to: SocketAddr, wanted: NodeId) {
-        let is_there = |machine: &Machine| !machine.is_other(wanted);
+        let is_there = |machine: &Machine| machine.own().node_id == wanted;
         if self.machines.get(&to).is_some_and(is_there) {
             drop(self.call(from, to));
         }
     }
 
-    /// A push/pull on an errand.
+    /// A push/pull that the machine asked for.
     fn call(&mut self, from: SocketAddr, to: SocketAddr) -> Result<Partner, String> {
-        self.swap(from, to, Machine::take_answer_to_errand)
+        self.swap(from, to, |it, addr, answer| it.take_or_defer(addr, answer))
     }
 
     /// A push/pull to join.
     fn exchange(&mut self, from: SocketAddr, to: SocketAddr) -> Result<Partner, String> {
-        self.swap(from, to, Machine::take_answer)
+        self.swap(from, to, |it, addr, answer| it.take_answer(addr, answer))
     }
 
     /// A push/pull, with everything in it going through its bytes.
@@ -240,14 +250,14 @@ impl World {
             return Err(String::from("unreachable"));
         }
         self.exchanges += 1;
-        let question = self.machines.get_mut(&from).unwrap().picture().unwrap();
-        let Message::Picture(picture) = Message::parse(&question.encode()).unwrap() else {
+        let question = self.machines.get_mut(&from).unwrap().list().unwrap();
+        let Message::List(list) = Message::parse(&question.encode()).unwrap() else {
             panic!("{question:?}");
         };
-        let answer = self.machines.get_mut(&to).unwrap().answer(now, *picture);
+        let answer = self.machines.get_mut(&to).unwrap().answer(now, *list);
         let answer = Message::parse(&answer.encode()).unwrap();
         let asker = self.machines.get_mut(&from).unwrap();
-        let taken = take(asker, now, to, answer);
+        let taken = asker.push_pull(now, |it| take(it, to, answer));
         self.deliver();
         taken.map_err(|error| error.to_string())
     }

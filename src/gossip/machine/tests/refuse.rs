@@ -1,9 +1,9 @@
-//! Foreigners at each door of the machine: a datagram, a list that is shown, a list that is answered.
+//! Agents of other clusters: in a datagram, in a request, and in an answer.
 
 use super::*;
 use crate::gossip::error::GossipError;
-use crate::gossip::testing::line;
-use crate::gossip::wire::{Line, Picture};
+use crate::gossip::testing::record;
+use crate::gossip::wire::{MemberList, Record};
 
 fn of_cluster(name: &str, number: u16, n: u128) -> Announcement {
     Announcement {
@@ -16,13 +16,13 @@ fn heard_of(world: &mut World, number: u16) -> BTreeSet<ClusterId> {
     world.step(number, Machine::heard_of)
 }
 
-fn picture(says: Announcement) -> Picture {
-    let from = Line {
+fn list(says: Announcement) -> MemberList {
+    let from = Record {
         says,
-        ..line("x", 1)
+        ..record("x", 1)
     };
     let others = Vec::new();
-    Picture { from, others }
+    MemberList { from, others }
 }
 
 /// A member of cluster 1 alone in its world.
@@ -35,14 +35,16 @@ fn alone() -> World {
 #[test]
 fn a_list_of_another_cluster_is_refused_whether_it_is_shown_or_answered() {
     let mut world = alone();
-    let foreign = || picture(of_cluster("f", 9, 2));
+    let foreign = || list(of_cluster("f", 9, 2));
     let answer = world.step(1, |machine, now| machine.answer(now, foreign()));
     let Message::Refused(conflict) = answer else {
         panic!("{answer:?}");
     };
     assert_eq!(conflict.kind, ConflictKind::Cluster);
     let taken = world.step(1, |machine, now| {
-        machine.take_answer(now, addr(9), Message::Picture(Box::new(foreign())))
+        machine.push_pull(now, |it| {
+            it.take_answer(addr(9), Message::List(Box::new(foreign())))
+        })
     });
     assert!(
         matches!(taken, Err(GossipError::Refused { .. })),
@@ -56,9 +58,11 @@ fn a_list_of_another_cluster_is_refused_whether_it_is_shown_or_answered() {
 fn a_refusal_that_is_heard_counts_too() {
     let mut world = alone();
     let refusal = world.step(1, |machine, now| {
-        machine.answer(now, picture(of_cluster("f", 9, 2)))
+        machine.answer(now, list(of_cluster("f", 9, 2)))
     });
-    let taken = world.step(1, |machine, now| machine.take_answer(now, addr(9), refusal));
+    let taken = world.step(1, |machine, now| {
+        machine.push_pull(now, |it| it.take_answer(addr(9), refusal))
+    });
     assert!(
         matches!(taken, Err(GossipError::Refused { .. })),
         "{taken:?}"
@@ -67,11 +71,11 @@ fn a_refusal_that_is_heard_counts_too() {
 }
 
 #[test]
-fn a_datagram_of_another_cluster_is_refused_and_its_sender_is_asked_who_he_is() {
+fn a_datagram_of_another_cluster_is_refused_and_its_sender_is_called_for_its_name() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     let foreign = ClusterId::random(2 << 80);
-    let datagram = Door::new(None).wrap(Some(foreign), b"x").unwrap();
+    let datagram = Encryption::new(None).wrap(Some(foreign), b"x").unwrap();
     world.step(1, |machine, now| machine.receive(now, addr(9), &datagram));
     assert_eq!(world.machines[&addr(1)].counters().turned_cluster, 1);
     let named =
@@ -82,13 +86,13 @@ fn a_datagram_of_another_cluster_is_refused_and_its_sender_is_asked_who_he_is() 
 }
 
 #[test]
-fn a_blank_agent_is_not_torn_by_who_looks_for_the_one_that_had_its_address() {
+fn a_blank_agent_is_not_made_ambiguous_by_a_datagram_for_the_previous_owner_of_its_address() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     world.start(says("z", 5));
     world.exchange(addr(5), addr(1)).unwrap();
     let foreign = ClusterId::random(2 << 80);
-    let datagram = Door::new(None).wrap(Some(foreign), b"x").unwrap();
+    let datagram = Encryption::new(None).wrap(Some(foreign), b"x").unwrap();
     world.step(5, |machine, now| machine.receive(now, addr(9), &datagram));
     assert_eq!(world.machines[&addr(5)].counters().turned_cluster, 1);
     world.pass(Duration::from_secs(30));
@@ -107,22 +111,22 @@ fn reserved() -> World {
 }
 
 #[test]
-fn a_blank_agent_hears_its_own_sources_before_whoever_calls() {
+fn a_blank_agent_hears_its_own_sources_before_any_caller() {
     let mut world = reserved();
     world.start(says("new", 6));
     world.exchange(addr(6), addr(9)).unwrap();
-    // Neither a member nor somebody blank who found one brings it to the other cluster.
+    // Neither a member of cluster 2 nor a blank agent that joined one can add it to that cluster.
     for caller in [6, 9] {
         let refused = world.exchange(addr(caller), addr(5)).unwrap_err();
         assert!(refused.contains("its own sources first"), "{refused}");
     }
     let foreign = ClusterId::random(2 << 80);
-    let datagram = Door::new(None).wrap(Some(foreign), b"x").unwrap();
+    let datagram = Encryption::new(None).wrap(Some(foreign), b"x").unwrap();
     world.step(5, |machine, now| machine.receive(now, addr(9), &datagram));
     assert_eq!(world.members(5).len(), 1);
     let foreign = BTreeSet::from([foreign]);
     assert_eq!(heard_of(&mut world, 5), foreign);
-    // Its own source leads to cluster 1, and whoever calls from the other one is no reason to stay out.
+    // Its own source leads to cluster 1; a caller from cluster 2 does not make that ambiguous.
     world.exchange(addr(5), addr(1)).unwrap();
     assert!(world.exchange(addr(9), addr(5)).is_err());
     let own = BTreeSet::from([ClusterId::random(1 << 80)]);
@@ -150,8 +154,8 @@ fn of_each_cluster_the_last_call_waits_and_of_many_clusters_a_few() {
     for n in 2..9 {
         for name in ["a", "b"] {
             let says = of_cluster(name, u16::try_from(n).unwrap() + 20, n);
-            let answer = world.step(5, |machine, now| machine.answer(now, picture(says)));
-            assert_eq!(answer, Message::Early);
+            let answer = world.step(5, |machine, now| machine.answer(now, list(says)));
+            assert_eq!(answer, Message::Deferred);
         }
     }
     let expected: BTreeSet<_> = (2..6_u128).map(|n| ClusterId::random(n << 80)).collect();
@@ -159,7 +163,7 @@ fn of_each_cluster_the_last_call_waits_and_of_many_clusters_a_few() {
 }
 
 #[test]
-fn a_blank_agent_whose_sources_were_heard_is_taken_in_by_whoever_calls() {
+fn a_blank_agent_whose_sources_were_heard_is_taken_in_by_any_caller() {
     let mut world = reserved();
     world.step(5, Machine::open);
     world.exchange(addr(9), addr(5)).unwrap();
@@ -189,7 +193,7 @@ fn a_blank_agent_that_met_two_clusters_falls_silent_and_is_refused_by_both() {
         let second = if first == 1 { 9 } else { 1 };
         assert!(world.exchange(addr(5), addr(second)).is_err());
         assert!(world.machines[&addr(5)].counters().is_torn);
-        // Whoever took it in before finds it failed; nobody takes it in again.
+        // The first cluster sees it fail, and neither admits it again.
         world.pass(Duration::from_secs(30));
         assert_eq!(world.status(first, "z"), Some(MemberStatus::Failed));
         for number in [1, 9] {
@@ -221,11 +225,13 @@ fn a_restarted_agent_that_meets_a_copy_first_asks_where_the_original_was() {
         world.start(copy);
         world.start(says("n2", 2));
         let homes = [(says("n1", 1).node_id, addr(1))];
-        world.step(2, |machine, _| machine.remember_homes(&homes));
+        world.step(2, |machine, _| {
+            machine.table.lock().claims.remember_homes(&homes)
+        });
         drop(world.exchange(addr(9), addr(2)));
         world.deliver();
         let table = world.machines[&addr(2)].table.lock();
-        let known = table.get(says("n1", 1).node_id).unwrap();
+        let known = table.list.get(says("n1", 1).node_id).unwrap();
         let expected = if is_original_there { 1 } else { 9 };
         assert_eq!(known.says.gossip_addr, addr(expected));
     }
@@ -263,7 +269,7 @@ fn two_that_met_while_they_were_blank_and_went_to_two_clusters_list_each_other_n
 }
 
 #[test]
-fn a_blank_partner_who_called_first_draws_nobody_to_the_cluster_that_he_found() {
+fn a_blank_partner_that_called_first_does_not_add_an_agent_to_the_cluster_it_finds() {
     let mut world = reserved();
     world.start(says("new", 6));
     world.exchange(addr(6), addr(5)).unwrap();
@@ -279,7 +285,7 @@ fn a_blank_partner_who_called_first_draws_nobody_to_the_cluster_that_he_found() 
 }
 
 #[test]
-fn a_cluster_whose_members_name_a_blank_agent_has_was_heard_of_whoever_refuses_whom() {
+fn a_name_conflict_proves_to_a_blank_agent_that_the_cluster_exists() {
     let told = BTreeSet::from([ClusterId::random(1 << 80)]);
     for is_caller in [true, false] {
         let mut world = alone();
@@ -310,7 +316,7 @@ fn an_agent_of_another_datacenter_is_not_met() {
 }
 
 #[test]
-fn who_enters_a_cluster_lists_no_member_of_another_that_it_met_before() {
+fn an_agent_that_enters_a_cluster_lists_no_member_of_another_that_it_met_before() {
     let mut world = alone();
     world.start(says("z", 5));
     world.exchange(addr(5), addr(1)).unwrap();
@@ -331,8 +337,8 @@ fn a_cluster_whose_member_waits_for_its_home_to_be_asked_was_heard_of() {
     world.start(says("z", 5));
     let homes = [(says("s1", 1).node_id, addr(7))];
     let told = world.step(5, |machine, now| {
-        machine.remember_homes(&homes);
-        machine.answer(now, picture(of_cluster("s1", 1, 1)));
+        machine.table.lock().claims.remember_homes(&homes);
+        machine.answer(now, list(of_cluster("s1", 1, 1)));
         machine.heard_of(now)
     });
     assert_eq!(told, BTreeSet::from([ClusterId::random(1 << 80)]));

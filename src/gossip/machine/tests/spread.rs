@@ -1,8 +1,8 @@
 //! How fast news goes round, and where it must not go.
 
 use super::*;
-use crate::gossip::testing::line;
-use crate::gossip::wire::Line;
+use crate::gossip::testing::record;
+use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
 #[test]
@@ -24,13 +24,13 @@ fn fifty_that_join_at_once_all_see_all_within_a_quarter_of_a_second() {
     let met = world.until(Duration::from_mins(1), World::all_see_all);
     assert!(met.unwrap() <= Duration::from_millis(250), "{met:?}");
     for machine in world.machines.values() {
-        let configured_for = machine.upkeep.configured_for();
+        let configured_for = machine.detector.swim.configured_for();
         assert!((42..=50).contains(&configured_for), "{configured_for}");
     }
 }
 
 #[test]
-fn a_changed_word_reaches_fifty_within_half_a_second() {
+fn a_changed_announcement_reaches_fifty_within_half_a_second() {
     let mut world = World::of(50);
     world
         .until(Duration::from_mins(1), World::all_see_all)
@@ -45,6 +45,7 @@ fn a_changed_word_reaches_fifty_within_half_a_second() {
         world.machines.values().all(|machine| {
             let table = machine.table.lock();
             table
+                .list
                 .get(NodeId::new(50))
                 .is_some_and(|entry| entry.says.build == "0.2.0")
         })
@@ -68,7 +69,7 @@ fn an_announcement_that_changes_nothing_is_no_news() {
         (machine.own().version, machine.own().generation),
         (version, 100)
     );
-    assert_eq!(machine.backlog(), 0);
+    assert_eq!(machine.detector.swim.backlog(), 0);
 }
 
 #[test]
@@ -84,7 +85,7 @@ fn lost_datagrams_are_made_good_by_push_pull() {
     let heard = |world: &World| {
         [1, 2].iter().all(|n| {
             let table = world.machines[&addr(*n)].table.lock();
-            let entry = table.get(NodeId::new(3));
+            let entry = table.list.get(NodeId::new(3));
             entry.is_some_and(|entry| entry.says.build == "0.2.0")
         })
     };
@@ -92,7 +93,7 @@ fn lost_datagrams_are_made_good_by_push_pull() {
 }
 
 #[test]
-fn a_member_whose_word_was_missed_is_asked_for_it() {
+fn a_member_whose_announcement_was_missed_is_asked_for_it() {
     let mut world = World::new();
     for number in 1..=3 {
         world.start(says(&format!("s{number}"), number));
@@ -105,7 +106,8 @@ fn a_member_whose_word_was_missed_is_asked_for_it() {
         .machines
         .get_mut(&addr(1))
         .unwrap()
-        .counters_mut()
+        .report
+        .counters
         .exchanges = 0;
     world.pass(Duration::from_millis(900));
     assert_eq!(world.status(2, "s3"), None);
@@ -157,8 +159,8 @@ fn agents_of_two_clusters_never_meet_through_blank_ones() {
     }
     for machine in world.machines.values() {
         let table = machine.table.lock();
-        for probed in machine.swim.iter_members() {
-            assert!(table.admits(probed.id()), "{probed:?} is probed");
+        for probed in machine.detector.swim.foca().iter_members() {
+            assert!(table.list.contains(probed.id()), "{probed:?} is probed");
         }
     }
     assert!(world.conflicts(3).contains(&ConflictKind::AmbiguousCluster));
@@ -181,18 +183,18 @@ fn nobody_learns_of_members_from_one_that_stands_between_two_clusters() {
     }
     world.exchange(addr(2), addr(1)).unwrap();
     assert!(world.exchange(addr(2), addr(3)).is_err());
-    // It was refused by one of the two, and knows of him only what the refusal says.
+    // One cluster refused agent 2, which knows that cluster only from the refusal.
     for (from, to) in [(2, 4), (4, 2), (2, 1), (2, 3)] {
         assert!(world.exchange(addr(from), addr(to)).is_err(), "{from} {to}");
     }
     let names: Vec<String> = world.members(4).into_keys().collect();
     assert_eq!(names, ["blank"]);
-    assert_eq!(world.machines[&addr(4)].table.lock().cluster(), None);
+    assert_eq!(world.machines[&addr(4)].table.lock().list.cluster(), None);
     assert!(!world.conflicts(4).is_empty());
 }
 
 #[test]
-fn a_pool_that_founds_takes_its_cluster_one_by_one() {
+fn a_cluster_that_founds_takes_its_cluster_one_by_one() {
     let mut world = World::of(3);
     let cluster = Some(ClusterId::random(9 << 80));
     for number in 1..=3 {
@@ -208,7 +210,7 @@ fn a_pool_that_founds_takes_its_cluster_one_by_one() {
     for number in 1..=3 {
         assert_eq!(world.conflicts(number), []);
         assert_eq!(
-            world.machines[&addr(number)].table.lock().cluster(),
+            world.machines[&addr(number)].table.lock().list.cluster(),
             cluster
         );
     }
@@ -232,22 +234,22 @@ fn backlog_after(state: foca::State) -> usize {
     for number in [1, 2] {
         world.start(says(&format!("s{number}"), number));
     }
-    let question = world.machines.get_mut(&addr(2)).unwrap().picture();
-    let Message::Picture(mut picture) = Message::parse(&question.unwrap().encode()).unwrap() else {
-        panic!("no picture");
+    let question = world.machines.get_mut(&addr(2)).unwrap().list();
+    let Message::List(mut list) = Message::parse(&question.unwrap().encode()).unwrap() else {
+        panic!("no list");
     };
-    picture.others.push(Line {
+    list.others.push(Record {
         state,
-        ..line("s3", 3)
+        ..record("s3", 3)
     });
     let machine = world.machines.get_mut(&addr(1)).unwrap();
-    machine.answer(world.now, *picture);
+    machine.answer(world.now, *list);
     assert_eq!(world.members(1).len(), 3);
-    world.machines[&addr(1)].backlog()
+    world.machines[&addr(1)].detector.swim.backlog()
 }
 
 #[test]
-fn a_word_of_one_who_is_down_is_no_news_for_it_would_be_heard_as_a_sign_of_life() {
+fn the_announcement_of_a_member_that_is_down_is_not_broadcast() {
     let lives = backlog_after(foca::State::Alive);
     assert_eq!(backlog_after(foca::State::Down), lives - 1);
 }

@@ -1,17 +1,17 @@
 //! Rules of the table, one by one.
 
 mod claims;
-mod doors;
 mod order;
+mod rules;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::upkeep::LEFT_KEPT;
+use super::entry::LEFT_KEPT;
 use super::*;
 use crate::gossip::conflict::ConflictKind;
 use crate::gossip::identity::Life;
-use crate::gossip::testing::{line, says};
+use crate::gossip::testing::{record, says};
 use crate::types::{ClusterId, RaftId, Role, ServerRole};
 
 /// Long enough to differ from what is kept of those who left.
@@ -30,12 +30,12 @@ fn cluster(n: u128) -> Option<ClusterId> {
 }
 
 fn down(table: &mut Table, node_id: u128) {
-    let identity = table.get(NodeId::new(node_id)).unwrap().identity();
+    let identity = table.list.get(NodeId::new(node_id)).unwrap().identity();
     table.observe(&identity, 0, foca::State::Down);
 }
 
 fn status(table: &Table, node_id: u128) -> Option<MemberStatus> {
-    table.get(NodeId::new(node_id)).map(Entry::status)
+    table.list.get(NodeId::new(node_id)).map(Entry::status)
 }
 
 fn intent(node_id: u128, life: (u64, u32), kind: IntentKind) -> Intent {
@@ -50,29 +50,29 @@ fn intent(node_id: u128, life: (u64, u32), kind: IntentKind) -> Intent {
     }
 }
 
-fn kind(outcome: Result<Heard, Box<Conflict>>) -> Option<ConflictKind> {
+fn kind(outcome: Result<Update, Box<Conflict>>) -> Option<ConflictKind> {
     outcome.err().map(|conflict| conflict.kind)
 }
 
 #[test]
-fn only_a_newer_word_is_news() {
+fn only_a_newer_announcement_is_news() {
     let mut table = table();
-    let word = |generation, version| Announcement {
+    let announcement = |generation, version| Announcement {
         generation,
         version,
         ..says("a", 2)
     };
     let rows = [
-        (word(100, 1), Heard::New),
-        (word(100, 1), Heard::Old),
-        (word(100, 2), Heard::New),
-        (word(99, 9), Heard::Old),
-        (word(101, 1), Heard::New),
-        (word(100, 9), Heard::Old),
+        (announcement(100, 1), Update::New),
+        (announcement(100, 1), Update::Old),
+        (announcement(100, 2), Update::New),
+        (announcement(99, 9), Update::Old),
+        (announcement(101, 1), Update::New),
+        (announcement(100, 9), Update::Old),
     ];
-    for (word, expected) in rows {
-        let label = (word.generation, word.version);
-        assert_eq!(table.hear(word, 0), Ok(expected), "{label:?}");
+    for (announcement, expected) in rows {
+        let label = (announcement.generation, announcement.version);
+        assert_eq!(table.apply(announcement, 0), Ok(expected), "{label:?}");
     }
 }
 
@@ -92,14 +92,14 @@ fn what_the_detector_thinks_and_what_was_meant_make_the_status() {
     ];
     for (state, meant, expected) in rows {
         let mut table = table();
-        table.hear(says("a", 2), 0).unwrap();
+        table.apply(says("a", 2), 0).unwrap();
         if let Some(meant) = meant {
-            table.hear_intent(intent(2, (100, 0), meant));
+            table.apply_intent(intent(2, (100, 0), meant));
         }
-        let identity = table.get(NodeId::new(2)).unwrap().identity();
+        let identity = table.list.get(NodeId::new(2)).unwrap().identity();
         table.observe(&identity, 0, state);
         assert_eq!(status(&table, 2), Some(expected), "{state:?} {meant:?}");
-        let is_listed = table.members().len() == 2;
+        let is_listed = table.list.members().len() == 2;
         let is_forgotten = state == down_state && meant == Some(IntentKind::Prune);
         assert_eq!(is_listed, !is_forgotten, "{state:?} {meant:?}");
     }
@@ -108,8 +108,8 @@ fn what_the_detector_thinks_and_what_was_meant_make_the_status() {
 #[test]
 fn an_intent_ends_with_the_life_that_it_was_about() {
     let mut table = table();
-    table.hear(says("a", 2), 0).unwrap();
-    table.hear_intent(intent(2, (100, 0), IntentKind::Leave));
+    table.apply(says("a", 2), 0).unwrap();
+    table.apply_intent(intent(2, (100, 0), IntentKind::Leave));
     down(&mut table, 2);
     assert_eq!(status(&table, 2), Some(MemberStatus::Left));
     let renewed = Identity::of(&says("a", 2), 1);
@@ -120,31 +120,34 @@ fn an_intent_ends_with_the_life_that_it_was_about() {
 }
 
 #[test]
-fn an_intent_that_comes_before_the_word_of_its_life_is_kept() {
+fn an_intent_that_comes_before_the_announcement_of_its_life_is_kept() {
     let mut table = table();
-    table.hear(says("a", 2), 0).unwrap();
+    table.apply(says("a", 2), 0).unwrap();
     let early = intent(2, (101, 0), IntentKind::Leave);
-    assert_eq!(table.hear_intent(early), Heard::New);
+    assert_eq!(table.apply_intent(early), Update::New);
     let next = Announcement {
         generation: 101,
         ..says("a", 2)
     };
-    table.hear(next, 0).unwrap();
+    table.apply(next, 0).unwrap();
     assert_eq!(status(&table, 2), Some(MemberStatus::Leaving));
 }
 
 #[test]
 fn the_failure_detector_hears_of_every_admitted_life_and_of_nobody_else() {
     let mut table = table();
-    table.hear(says("a", 2), 0).unwrap();
+    table.apply(says("a", 2), 0).unwrap();
     let other = Announcement {
         datacenter: "dc2".parse().unwrap(),
         ..says("b", 3)
     };
-    assert_eq!(kind(table.hear(other, 0)), Some(ConflictKind::Datacenter));
-    let feed = table.take_chores().feed;
+    assert_eq!(kind(table.apply(other, 0)), Some(ConflictKind::Datacenter));
+    let feed = table.take_pending().feed;
     assert_eq!(feed, [foca::Member::alive(Identity::of(&says("a", 2), 0))]);
-    assert!(table.admits(&Identity::of(&says("a", 2), 3)), "renewed");
+    assert!(
+        table.list.contains(&Identity::of(&says("a", 2), 3)),
+        "renewed"
+    );
     let strangers = [
         Identity::of(&says("b", 3), 0),
         Identity::of(
@@ -163,7 +166,7 @@ fn the_failure_detector_hears_of_every_admitted_life_and_of_nobody_else() {
         ),
     ];
     for stranger in strangers {
-        assert!(!table.admits(&stranger), "{stranger:?}");
+        assert!(!table.list.contains(&stranger), "{stranger:?}");
     }
 }
 
@@ -172,36 +175,36 @@ fn the_failed_and_the_left_are_kept_for_their_time() {
     for (leaves, kept) in [(false, FAILED_KEPT), (true, LEFT_KEPT)] {
         let start = Instant::now();
         let mut table = table_of(says("own", 1), start);
-        table.hear(says("a", 2), 0).unwrap();
+        table.apply(says("a", 2), 0).unwrap();
         if leaves {
-            table.hear_intent(intent(2, (100, 0), IntentKind::Leave));
+            table.apply_intent(intent(2, (100, 0), IntentKind::Leave));
         }
         down(&mut table, 2);
         let second = Duration::from_secs(1);
         table.set_now(start + kept - second);
         table.reap();
-        assert_eq!(table.members().len(), 2);
-        let told: Vec<Line> = table.lines().collect();
+        assert_eq!(table.list.members().len(), 2);
+        let told: Vec<Record> = table.records().collect();
         table.set_now(start + kept);
         table.reap();
-        assert_eq!(table.members().len(), 1);
+        assert_eq!(table.list.members().len(), 1);
 
         // Another agent that hears of it late neither keeps it anew nor brings it back.
         let mut other = table_of(says("other", 9), start);
-        let line = told
+        let record = told
             .into_iter()
             .find(|l| l.says.name.as_str() == "a")
             .unwrap();
-        other.hear_line(line.clone()).unwrap();
+        other.apply_record(record.clone()).unwrap();
         other.set_now(start + second);
         other.reap();
-        assert!(other.get(NodeId::new(2)).is_none());
-        let late = Line {
-            down_for_s: line.down_for_s + 1,
-            ..line
+        assert!(other.list.get(NodeId::new(2)).is_none());
+        let late = Record {
+            down_for_s: record.down_for_s + 1,
+            ..record
         };
-        assert_eq!(table.hear_line(late), Ok(Heard::Old));
-        assert_eq!(table.members().len(), 1);
+        assert_eq!(table.apply_record(late), Ok(Update::Old));
+        assert_eq!(table.list.members().len(), 1);
     }
 }
 
@@ -209,51 +212,57 @@ fn the_failed_and_the_left_are_kept_for_their_time() {
 fn a_forced_leave_is_about_the_failed_of_a_name_and_leaves_the_living_alone() {
     for (prune, becomes) in [(false, Some(MemberStatus::Left)), (true, None)] {
         let mut table = table();
-        table.hear(says("a", 2), 0).unwrap();
-        assert_eq!(table.force_leave("b", prune), None, "nobody goes by it");
-        assert_eq!(table.force_leave("a", prune), Some(Vec::new()));
+        table.apply(says("a", 2), 0).unwrap();
+        assert!(!table.force_leave("b", prune), "unknown name");
+        assert!(table.force_leave("a", prune));
+        assert_eq!(table.take_pending().spread, []);
         assert_eq!(status(&table, 2), Some(MemberStatus::Alive));
         down(&mut table, 2);
-        let told = table.force_leave("A", prune).unwrap();
-        let kinds: Vec<IntentKind> = told.iter().map(|intent| intent.kind).collect();
+        assert!(table.force_leave("A", prune));
+        assert_eq!(table.take_pending().spread, [NodeId::new(2)]);
         let kind = if prune {
             IntentKind::Prune
         } else {
             IntentKind::Forced
         };
-        assert_eq!(kinds, [kind]);
-        let shown = table.members();
+        assert_eq!(
+            table.list.get(NodeId::new(2)).unwrap().intent.unwrap().kind,
+            kind
+        );
+        let shown = table.list.members();
         let shown = shown.iter().find(|member| member.says.name.as_str() == "a");
         assert_eq!(shown.map(|member| member.status), becomes);
     }
 }
 
 #[test]
-fn who_is_about_to_be_forgotten_is_not_kept_by_handing_it_round() {
+fn an_agent_that_is_about_to_be_forgotten_is_not_kept_by_handing_it_round() {
     let start = Instant::now();
     let mut table = table_of(says("own", 1), start);
-    table.hear(says("a", 2), 0).unwrap();
+    table.apply(says("a", 2), 0).unwrap();
     down(&mut table, 2);
     // A moment before its time is over, nobody takes it in any more.
     let now = start + FAILED_KEPT - Duration::from_millis(10);
     table.set_now(now);
-    let told = table.lines().find(|line| line.says.name.as_str() == "a");
+    let told = table
+        .records()
+        .find(|record| record.says.name.as_str() == "a");
     let mut other = table_of(says("other", 9), now);
-    assert_eq!(other.hear_line(told.unwrap()), Ok(Heard::Old));
-    assert_eq!(other.members().len(), 1);
+    assert_eq!(other.apply_record(told.unwrap()), Ok(Update::Old));
+    assert_eq!(other.list.members().len(), 1);
 }
 
 #[test]
-fn a_line_about_a_dead_stranger_enters_as_dead() {
+fn a_record_about_a_dead_stranger_enters_as_dead() {
     let mut table = table();
-    let dead = Line {
+    let dead = Record {
         state: foca::State::Down,
         down_for_s: 60,
-        ..line("a", 2)
+        ..record("a", 2)
     };
-    assert_eq!(table.hear_line(dead), Ok(Heard::New));
+    assert_eq!(table.apply_record(dead), Ok(Update::New));
     assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
-    assert_eq!(table.alive_others().count(), 0);
+    assert_eq!(table.list.alive_others().count(), 0);
 }
 
 #[test]
@@ -266,35 +275,36 @@ fn only_what_has_to_be_refuted_is_told_of_oneself() {
     for (state, renewal, is_told) in rows {
         let mut table = table();
         table.observe_own(0, foca::State::Alive);
-        let line = Line {
+        let record = Record {
             renewal,
             state,
-            ..line("own", 1)
+            ..record("own", 1)
         };
-        table.hear_line(line).unwrap();
-        assert_eq!(!table.take_chores().feed.is_empty(), is_told, "{state:?}");
+        table.apply_record(record).unwrap();
+        assert_eq!(!table.take_pending().feed.is_empty(), is_told, "{state:?}");
     }
     let mut table = table();
     table.observe_own(1, foca::State::Alive);
-    let past = Line {
+    let past = Record {
         state: foca::State::Down,
-        ..line("own", 1)
+        ..record("own", 1)
     };
-    table.hear_line(past).unwrap();
-    assert!(table.take_chores().feed.is_empty(), "a past renewal");
+    table.apply_record(past).unwrap();
+    assert!(table.take_pending().feed.is_empty(), "a past renewal");
 }
 
 #[test]
 fn an_intent_of_others_about_a_living_agent_is_refuted_and_its_own_is_not() {
     let mut table = table();
     assert_eq!(
-        table.hear_intent(intent(1, (100, 0), IntentKind::Forced)),
-        Heard::Old
+        table.apply_intent(intent(1, (100, 0), IntentKind::Forced)),
+        Update::Old
     );
-    assert!(table.take_chores().refute);
-    let own = table.intend_own(IntentKind::Leave).unwrap();
-    table.hear_intent(own);
-    assert!(!table.take_chores().refute);
+    assert!(table.take_pending().refute);
+    let own = intent(1, (100, 0), IntentKind::Leave);
+    table.update_own(|entry| entry.intent = Some(own));
+    table.apply_intent(own);
+    assert!(!table.take_pending().refute);
     assert_eq!(status(&table, 1), Some(MemberStatus::Leaving));
 }
 
@@ -302,9 +312,9 @@ fn an_intent_of_others_about_a_living_agent_is_refuted_and_its_own_is_not() {
 fn the_list_is_sorted_by_name() {
     let mut table = table();
     for (name, number) in [("z", 2), ("b", 3), ("c", 4)] {
-        table.hear(says(name, number), 0).unwrap();
+        table.apply(says(name, number), 0).unwrap();
     }
-    let members = table.members();
+    let members = table.list.members();
     let names: Vec<&str> = members.iter().map(|m| m.says.name.as_str()).collect();
     assert_eq!(names, ["b", "c", "own", "z"]);
 }
@@ -317,7 +327,7 @@ fn of_the_lives_of_a_client_without_a_disk_the_last_one_is_shown() {
         ..says("pod", node_id)
     };
     let shown = |table: &Table| -> Vec<(NodeId, MemberStatus)> {
-        let all = table.members();
+        let all = table.list.members();
         let pods = all
             .iter()
             .filter(|member| member.says.name.as_str() == "pod");
@@ -326,7 +336,7 @@ fn of_the_lives_of_a_client_without_a_disk_the_last_one_is_shown() {
     };
     for number in 2..=4 {
         let node_id = NodeId::new(u128::from(number));
-        table.hear(life(number), 0).unwrap();
+        table.apply(life(number), 0).unwrap();
         assert_eq!(shown(&table), [(node_id, MemberStatus::Alive)]);
         down(&mut table, u128::from(number));
         assert_eq!(shown(&table), [(node_id, MemberStatus::Failed)]);
@@ -347,10 +357,10 @@ fn a_server_that_was_wiped_stays_in_the_list_under_its_old_id() {
             role: Role::Server(role),
             ..says("s1", node_id)
         };
-        table.hear(server, 0).unwrap();
+        table.apply(server, 0).unwrap();
         if node_id == 2 {
             down(&mut table, 2);
         }
     }
-    assert_eq!(table.members().len(), 3, "its vote may be missed");
+    assert_eq!(table.list.members().len(), 3, "its vote may be missed");
 }

@@ -1,11 +1,11 @@
-//! What holds for words in any order.
+//! Properties that hold for announcements in any order.
 
 use proptest::prelude::*;
 
 use super::*;
 
-/// A word about one of three members, each of which keeps its name.
-fn any_word() -> impl Strategy<Value = Announcement> {
+/// An announcement of one of three members.
+fn any_announcement() -> impl Strategy<Value = Announcement> {
     (2..5_u16, 100..103_u64, 1..4_u64).prop_map(|(number, generation, version)| Announcement {
         generation,
         version,
@@ -16,38 +16,41 @@ fn any_word() -> impl Strategy<Value = Announcement> {
 
 proptest! {
     #[test]
-    fn the_order_in_which_words_come_does_not_matter(
-        words in proptest::collection::vec(any_word(), 0..20),
+    fn the_order_in_which_announcements_come_does_not_matter(
+        announcements in proptest::collection::vec(any_announcement(), 0..20),
         seed in any::<proptest::sample::Index>(),
     ) {
-        let mut shuffled = words.clone();
+        let mut shuffled = announcements.clone();
         if !shuffled.is_empty() {
             let middle = seed.index(shuffled.len());
             shuffled.rotate_left(middle);
             shuffled.reverse();
         }
-        let lists = [words, shuffled].map(|words| {
+        let lists = [announcements, shuffled].map(|announcements| {
             let mut table = table();
-            for word in words {
-                table.hear(word, 0).unwrap();
+            for announcement in announcements {
+                table.apply(announcement, 0).unwrap();
             }
-            table.members()
+            table.list.members()
         });
         prop_assert_eq!(&lists[0], &lists[1]);
     }
 
     #[test]
     fn the_index_of_names_holds_exactly_the_members(
-        words in proptest::collection::vec((any_word(), "[a-c]"), 0..30),
+        announcements in proptest::collection::vec((any_announcement(), "[a-c]"), 0..30),
     ) {
         let mut table = table();
-        for (word, name) in words {
-            let renamed = Announcement { name: name.parse().unwrap(), ..word };
-            drop(table.hear(renamed, 0));
+        for (announcement, name) in announcements {
+            let renamed = Announcement { name: name.parse().unwrap(), ..announcement };
+            drop(table.apply(renamed, 0));
         }
-        let listed: BTreeSet<_> = table.iter().map(|entry| name_key(&entry.says)).collect();
-        prop_assert_eq!(&listed, &table.names);
-        let alive: BTreeSet<_> = listed.iter().map(|(name, _)| name).collect();
-        prop_assert_eq!(alive.len(), listed.len(), "two live members of one name");
+        for name in ["a", "b", "c"] {
+            let id = |entry: &Entry| entry.says.node_id;
+            let listed = table.list.iter().filter(|entry| entry.says.name.as_str() == name);
+            let indexed: Vec<_> = table.list.same_name(&says(name, 99)).map(id).collect();
+            prop_assert_eq!(&indexed, &listed.map(id).collect::<Vec<_>>());
+            prop_assert!(indexed.len() <= 1, "two live members of one name");
+        }
     }
 }

@@ -1,10 +1,10 @@
-//! How a message goes over a stream: a header, then chunks, each sealed on its own.
+//! The frame of a TCP message: a header, then chunks that are encrypted separately.
 //!
 //! Header: magic (2 bytes), version (1), mode (1), cluster id (16, zero while blank). Chunk: its
-//! length with the highest bit set on the last one (4 bytes, big-endian), then its bytes. A seal
-//! binds header, direction, number and lastness of a chunk, so none can be moved, cut off or sent
-//! back. In place of chunks a header may carry a complaint, so that the other side learns why it
-//! is not heard.
+//! length with the highest bit set on the last one (4 bytes, big-endian), then its bytes.
+//! Encryption authenticates the header, the direction and the position of each chunk, so that no
+//! chunk can be moved, dropped or reflected. A header without chunks reports a key mismatch in its
+//! mode.
 
 #[cfg(test)]
 mod tests;
@@ -14,43 +14,43 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{MAGIC, Malformed, VERSION};
-use crate::gossip::key::{Key, SEAL_BYTES};
-use crate::gossip::keys::{Keys, Opened};
+use crate::gossip::key::{Key, OVERHEAD_BYTES};
+use crate::gossip::keys::{Decrypted, Keys};
 use crate::types::ClusterId;
 
-/// The largest message, in bytes (gossip study, 8).
+/// The largest message in bytes; enough for the longest list.
 const MESSAGE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 
-/// The largest chunk before sealing, in bytes; what one hostile length may make a reader wait for.
+/// The largest chunk before encryption, in bytes.
 const CHUNK_BYTES_MAX: usize = 16 * 1_024;
 
 const HEADER_BYTES: usize = 20;
 const LAST: u32 = 1 << 31;
 
 const MODE_PLAIN: u8 = 0;
-const MODE_SEALED: u8 = 1;
+const MODE_ENCRYPTED: u8 = 1;
 const MODE_WRONG_KEY: u8 = 2;
-const MODE_MUST_SEAL: u8 = 3;
-const MODE_HAS_NO_KEY: u8 = 4;
+const MODE_UNENCRYPTED: u8 = 3;
+const MODE_NO_KEY: u8 = 4;
 
-/// Why a reader does not hear the writer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Complaint {
-    /// The writer's bytes do not open with any key of the reader.
+/// Why a receiver cannot accept a message with its keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Mismatch {
+    #[error("the message is encrypted with a key that this agent does not have")]
     WrongKey,
-    /// The writer is plain, the reader's pool is sealed.
-    MustSeal,
-    /// The writer seals, the reader has no key.
-    HasNoKey,
+    #[error("the message is not encrypted, and this agent requires encryption")]
+    Unencrypted,
+    #[error("the message is encrypted, and this agent has no key")]
+    NoKey,
 }
 
 /// Which side of an exchange wrote the bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The one that opened the stream.
-    Asker,
-    /// The one that accepted it.
-    Answerer,
+    /// The agent that opened the connection.
+    Caller,
+    /// The agent that accepted it.
+    Listener,
 }
 
 /// What a stream begins with.
@@ -69,27 +69,27 @@ pub(crate) enum StreamError {
     Io {
         /// What was being done.
         operation: &'static str,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
     /// The bytes are not of this protocol, or break a bound of it.
     #[error(transparent)]
     Malformed(Malformed),
-    /// Both sides hear, but do not understand each other's seal; the complaint is the reader's.
-    #[error("sealed differently on both sides")]
-    Unheard(Complaint),
-    /// The other side complains about what was written to it.
-    #[error("the other side does not open what it is sent")]
-    Complained(Complaint),
-    /// The operating system has no randomness for a seal.
-    #[error("no randomness to seal with")]
+    /// The received message does not fit this agent's keys.
+    #[error(transparent)]
+    Unreadable(Mismatch),
+    /// The other agent reports that the sent message does not fit its keys.
+    #[error("the other agent cannot decrypt the message")]
+    Rejected(Mismatch),
+    /// The operating system has no random numbers for a nonce.
+    #[error("the system has no random numbers")]
     Randomness,
 }
 
 impl Header {
     const fn new(key: Option<&Key>, cluster: Option<ClusterId>) -> Self {
         let mode = if key.is_some() {
-            MODE_SEALED
+            MODE_ENCRYPTED
         } else {
             MODE_PLAIN
         };
@@ -123,23 +123,23 @@ impl Header {
         })
     }
 
-    /// Says whether a reader with these keys hears what follows the header.
+    /// Checks the mode against this agent's keys.
     fn check(self, keys: Option<&Keys>) -> Result<(), StreamError> {
         match (self.mode, keys) {
-            (MODE_PLAIN, None) | (MODE_SEALED, Some(_)) => Ok(()),
-            (MODE_PLAIN, Some(_)) => Err(StreamError::Unheard(Complaint::MustSeal)),
-            (MODE_SEALED, None) => Err(StreamError::Unheard(Complaint::HasNoKey)),
-            (MODE_WRONG_KEY, _) => Err(StreamError::Complained(Complaint::WrongKey)),
-            (MODE_MUST_SEAL, _) => Err(StreamError::Complained(Complaint::MustSeal)),
-            (MODE_HAS_NO_KEY, _) => Err(StreamError::Complained(Complaint::HasNoKey)),
+            (MODE_PLAIN, None) | (MODE_ENCRYPTED, Some(_)) => Ok(()),
+            (MODE_PLAIN, Some(_)) => Err(StreamError::Unreadable(Mismatch::Unencrypted)),
+            (MODE_ENCRYPTED, None) => Err(StreamError::Unreadable(Mismatch::NoKey)),
+            (MODE_WRONG_KEY, _) => Err(StreamError::Rejected(Mismatch::WrongKey)),
+            (MODE_UNENCRYPTED, _) => Err(StreamError::Rejected(Mismatch::Unencrypted)),
+            (MODE_NO_KEY, _) => Err(StreamError::Rejected(Mismatch::NoKey)),
             (_, _) => Err(StreamError::Malformed(Malformed { what: "stream" })),
         }
     }
 
-    /// What a seal of a chunk is bound to.
+    /// The additional authenticated data of a chunk.
     fn context(self, side: Side, number: u32, last: bool) -> Vec<u8> {
         let mut context = self.encode().to_vec();
-        context.push(u8::from(side == Side::Answerer));
+        context.push(u8::from(side == Side::Listener));
         context.push(u8::from(last));
         context.extend_from_slice(&number.to_be_bytes());
         context
@@ -162,13 +162,13 @@ pub(crate) async fn write_message<W: AsyncWrite + Unpin>(
         let mut bytes = Vec::with_capacity(CHUNK_BYTES_MAX);
         match key {
             Some(key) => key
-                .seal(&header.context(side, number, last), chunk, &mut bytes)
+                .encrypt(&header.context(side, number, last), chunk, &mut bytes)
                 .ok_or(StreamError::Randomness)?,
             None => bytes.extend_from_slice(chunk),
         }
         let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let word = if last { len | LAST } else { len };
-        write(stream, &word.to_be_bytes()).await?;
+        let prefix = if last { len | LAST } else { len };
+        write(stream, &prefix.to_be_bytes()).await?;
         write(stream, &bytes).await?;
     }
     stream.flush().await.map_err(|source| StreamError::Io {
@@ -177,16 +177,16 @@ pub(crate) async fn write_message<W: AsyncWrite + Unpin>(
     })
 }
 
-/// Tells the other side why it is not heard.
-pub(crate) async fn complain<W: AsyncWrite + Unpin>(
+/// Tells the other agent why its message was not accepted.
+pub(crate) async fn write_mismatch<W: AsyncWrite + Unpin>(
     stream: &mut W,
     cluster: Option<ClusterId>,
-    complaint: Complaint,
+    mismatch: Mismatch,
 ) -> Result<(), StreamError> {
-    let mode = match complaint {
-        Complaint::WrongKey => MODE_WRONG_KEY,
-        Complaint::MustSeal => MODE_MUST_SEAL,
-        Complaint::HasNoKey => MODE_HAS_NO_KEY,
+    let mode = match mismatch {
+        Mismatch::WrongKey => MODE_WRONG_KEY,
+        Mismatch::Unencrypted => MODE_UNENCRYPTED,
+        Mismatch::NoKey => MODE_NO_KEY,
     };
     write(stream, &Header { mode, cluster }.encode()).await
 }
@@ -206,22 +206,22 @@ pub(crate) async fn read_body<R: AsyncRead + Unpin>(
     header: Header,
     keys: Option<&Keys>,
     side: Side,
-) -> Result<Opened, StreamError> {
+) -> Result<Decrypted, StreamError> {
     header.check(keys)?;
     let (mut message, mut by) = (Vec::new(), None);
     for number in 0_u32.. {
-        let mut word = [0; 4];
-        read(stream, &mut word).await?;
-        let word = u32::from_be_bytes(word);
-        let (len, last) = (word & !LAST, word & LAST != 0);
+        let mut prefix = [0; 4];
+        read(stream, &mut prefix).await?;
+        let prefix = u32::from_be_bytes(prefix);
+        let (len, last) = (prefix & !LAST, prefix & LAST != 0);
         let bytes = read_chunk(stream, len).await?;
         match keys {
             Some(keys) => {
-                let opened = keys.open(&header.context(side, number, last), &bytes);
-                let opened =
-                    opened.map_err(|_unopened| StreamError::Unheard(Complaint::WrongKey))?;
-                message.extend_from_slice(&opened.text);
-                by = opened.by;
+                let decrypted = keys.decrypt(&header.context(side, number, last), &bytes);
+                let decrypted = decrypted
+                    .map_err(|_undecryptable| StreamError::Unreadable(Mismatch::WrongKey))?;
+                message.extend_from_slice(&decrypted.text);
+                by = decrypted.by;
             }
             None => message.extend_from_slice(&bytes),
         }
@@ -234,16 +234,16 @@ pub(crate) async fn read_body<R: AsyncRead + Unpin>(
             }));
         }
     }
-    Ok(Opened { text: message, by })
+    Ok(Decrypted { text: message, by })
 }
 
-/// Reads a chunk as it comes; memory grows with the bytes that are there, not with their claim.
+/// Reads a chunk. Memory grows with the received bytes, not with the claimed length.
 async fn read_chunk<R: AsyncRead + Unpin>(
     stream: &mut R,
     len: u32,
 ) -> Result<Vec<u8>, StreamError> {
     let wanted = usize::try_from(len).unwrap_or(usize::MAX);
-    if wanted > CHUNK_BYTES_MAX.saturating_add(SEAL_BYTES) {
+    if wanted > CHUNK_BYTES_MAX.saturating_add(OVERHEAD_BYTES) {
         return Err(StreamError::Malformed(Malformed { what: "chunk" }));
     }
     let fail = |source| StreamError::Io {

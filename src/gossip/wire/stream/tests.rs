@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const SIDE: Side = Side::Asker;
+const SIDE: Side = Side::Caller;
 
 fn key(byte: u8) -> Key {
     Key::new(&[byte; 16]).unwrap()
@@ -22,16 +22,16 @@ async fn written(key: Option<&Key>, message: &[u8]) -> Vec<u8> {
 
 async fn read_all(key: Option<&Key>, side: Side, bytes: &[u8]) -> Result<Vec<u8>, StreamError> {
     let keys = key.map(|key| Keys::new(key.clone(), Vec::new()));
-    let opened = read_with(keys.as_ref(), side, bytes).await?;
-    assert_eq!(opened.by, None);
-    Ok(opened.text)
+    let decrypted = read_with(keys.as_ref(), side, bytes).await?;
+    assert_eq!(decrypted.by, None);
+    Ok(decrypted.text)
 }
 
 async fn read_with(
     keys: Option<&Keys>,
     side: Side,
     mut bytes: &[u8],
-) -> Result<Opened, StreamError> {
+) -> Result<Decrypted, StreamError> {
     let header = read_header(&mut bytes).await?;
     read_body(&mut bytes, header, keys, side).await
 }
@@ -42,7 +42,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test]
-async fn a_message_of_any_length_comes_through_plain_and_sealed() {
+async fn a_message_of_any_length_comes_through_plain_and_encrypted() {
     for len in [1, 100, CHUNK_BYTES_MAX, CHUNK_BYTES_MAX + 1, 100_000] {
         let message: Vec<u8> = (0..=255).cycle().take(len).collect();
         for key in [None, Some(key(1))] {
@@ -54,13 +54,13 @@ async fn a_message_of_any_length_comes_through_plain_and_sealed() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_sealed_with_an_accepted_key_comes_through_and_names_it() {
+async fn a_message_that_is_encrypted_with_an_accepted_key_comes_through_and_names_it() {
     let message = vec![7; 3 * CHUNK_BYTES_MAX];
     let bytes = written(Some(&key(2)), &message).await;
     let keys = Keys::new(key(1), vec![key(3), key(2)]);
-    let opened = read_with(Some(&keys), SIDE, &bytes).await.unwrap();
-    assert!(opened.text == message);
-    assert_eq!(opened.by, Some(key(2).fingerprint()));
+    let decrypted = read_with(Some(&keys), SIDE, &bytes).await.unwrap();
+    assert!(decrypted.text == message);
+    assert_eq!(decrypted.by, Some(key(2).fingerprint()));
 }
 
 #[tokio::test]
@@ -79,35 +79,35 @@ async fn a_header_names_the_cluster_or_that_there_is_none() {
 #[tokio::test]
 async fn both_sides_of_every_mismatch_of_keys_learn_what_is_wrong() {
     let rows = [
-        (None, Some(2), Complaint::MustSeal),
-        (Some(1), None, Complaint::HasNoKey),
-        (Some(1), Some(2), Complaint::WrongKey),
+        (None, Some(2), Mismatch::Unencrypted),
+        (Some(1), None, Mismatch::NoKey),
+        (Some(1), Some(2), Mismatch::WrongKey),
     ];
     for (writer, reader, expected) in rows {
         let (writer, reader) = (writer.map(key), reader.map(key));
         let bytes = written(writer.as_ref(), b"text").await;
         let heard = read_all(reader.as_ref(), SIDE, &bytes).await;
         assert!(
-            matches!(heard, Err(StreamError::Unheard(c)) if c == expected),
+            matches!(heard, Err(StreamError::Unreadable(c)) if c == expected),
             "{heard:?}"
         );
         let mut answer = Vec::new();
-        complain(&mut answer, None, expected).await.unwrap();
-        let told = read_all(writer.as_ref(), Side::Answerer, &answer).await;
+        write_mismatch(&mut answer, None, expected).await.unwrap();
+        let told = read_all(writer.as_ref(), Side::Listener, &answer).await;
         assert!(
-            matches!(told, Err(StreamError::Complained(c)) if c == expected),
+            matches!(told, Err(StreamError::Rejected(c)) if c == expected),
             "{told:?}"
         );
     }
 }
 
 #[tokio::test]
-async fn sealed_chunks_cannot_be_moved_left_out_or_sent_back() {
+async fn encrypted_chunks_cannot_be_moved_left_out_or_sent_back() {
     let key = key(1);
     let message = vec![7; 3 * CHUNK_BYTES_MAX];
     let bytes = written(Some(&key), &message).await;
     let (header, body) = bytes.split_at(HEADER_BYTES);
-    let chunks: Vec<&[u8]> = body.chunks(4 + CHUNK_BYTES_MAX + SEAL_BYTES).collect();
+    let chunks: Vec<&[u8]> = body.chunks(4 + CHUNK_BYTES_MAX + OVERHEAD_BYTES).collect();
     assert_eq!(chunks.len(), 3);
     let send = |order: &[usize]| {
         let chunks: Vec<u8> = order.iter().flat_map(|n| chunks[*n].to_vec()).collect();
@@ -116,10 +116,10 @@ async fn sealed_chunks_cannot_be_moved_left_out_or_sent_back() {
     assert!(read_all(Some(&key), SIDE, &send(&[0, 1, 2])).await.is_ok());
     for order in [&[1, 0, 2][..], &[0, 2], &[2], &[0, 0, 1, 2]] {
         let read = read_all(Some(&key), SIDE, &send(order)).await;
-        assert!(matches!(read, Err(StreamError::Unheard(_))), "{order:?}");
+        assert!(matches!(read, Err(StreamError::Unreadable(_))), "{order:?}");
     }
-    let sent_back = read_all(Some(&key), Side::Answerer, &bytes).await;
-    assert!(matches!(sent_back, Err(StreamError::Unheard(_))));
+    let sent_back = read_all(Some(&key), Side::Listener, &bytes).await;
+    assert!(matches!(sent_back, Err(StreamError::Unreadable(_))));
 }
 
 #[tokio::test]
@@ -165,7 +165,7 @@ proptest! {
     }
 
     #[test]
-    fn a_bent_sealed_message_is_no_message(
+    fn a_corrupted_encrypted_message_is_no_message(
         at in any::<proptest::sample::Index>(),
         flip in 1..=255_u8,
     ) {

@@ -24,7 +24,7 @@ const LATENCY_MICROS: u64 = 2_000;
 /// memory that each of ours takes there.
 const SOCKET_HOLDS: usize = 90;
 
-/// How many datagrams a machine reads before it looks at the clock, as its shell does.
+/// How many datagrams a machine reads before its timers run, as in the driver.
 const BURST: usize = 64;
 
 /// How long a new crowd is left alone: news of the joins is at an end then.
@@ -34,18 +34,18 @@ const QUIET: Duration = Duration::from_secs(4);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Life {
     Runs,
-    Stands,
+    Paused,
     /// The process is gone and the host refuses connections in its place.
     Killed,
     /// The host is gone with it.
-    Dark,
+    HostDown,
 }
 
 struct Agent {
     machine: Machine,
     life: Life,
     wake: Instant,
-    /// What came while the process stood.
+    /// What arrived while the process was paused.
     waiting: Vec<Event>,
     sees: BTreeMap<NodeId, MemberStatus>,
 }
@@ -56,7 +56,7 @@ enum Event {
     Stream(stream::Step),
 }
 
-/// Somebody sees a member as he did not before.
+/// The status of a member has changed in one agent's list.
 #[derive(Debug, Clone, Copy)]
 struct Change {
     about: u16,
@@ -69,7 +69,7 @@ struct Crowd {
     events: BTreeMap<(Instant, u64), Event>,
     last_event: u64,
     open: BTreeSet<StreamId>,
-    dice: StdRng,
+    rng: StdRng,
     loss_percent: u32,
     /// Agents up to this number are cut off from the others.
     cut_after: Option<u16>,
@@ -89,7 +89,7 @@ impl Crowd {
             events: BTreeMap::new(),
             last_event: 0,
             open: BTreeSet::new(),
-            dice: StdRng::seed_from_u64(seed),
+            rng: StdRng::seed_from_u64(seed),
             loss_percent: 0,
             cut_after: None,
             changes: Vec::new(),
@@ -98,7 +98,7 @@ impl Crowd {
             crowd.start(n);
             crowd.pass(Duration::from_millis(7));
             if n > 1 {
-                let to = crowd.dice.random_range(1..n);
+                let to = crowd.rng.random_range(1..n);
                 crowd.exchange(n, to);
             }
         }
@@ -108,17 +108,17 @@ impl Crowd {
             "seed {seed}: not everybody knows everybody after {QUIET:?}"
         );
         crowd.pass(QUIET);
-        let more = crowd.dice.random_range(0..1_000);
+        let more = crowd.rng.random_range(0..1_000);
         crowd.pass(Duration::from_millis(more));
         crowd.changes.clear();
         crowd
     }
 
     fn start(&mut self, n: u16) {
-        let rng = StdRng::seed_from_u64(self.dice.random());
+        let rng = StdRng::seed_from_u64(self.rng.random());
         let made = Machine::new(
             says(&format!("s{n}"), n),
-            Door::new(None),
+            Encryption::new(None),
             Tuning::default(),
             (rng, self.now),
         );
@@ -145,8 +145,8 @@ impl Crowd {
         for (to, bytes) in effects.datagrams {
             self.send(n, to.port(), bytes);
         }
-        for errand in effects.errands {
-            self.run(n, errand);
+        for call in effects.calls {
+            self.run(n, call);
         }
         result
     }
@@ -167,7 +167,7 @@ impl Crowd {
     }
 
     fn is_lost(&mut self) -> bool {
-        self.dice.random_range(0..100) < self.loss_percent
+        self.rng.random_range(0..100) < self.loss_percent
     }
 
     fn is_cut(&self, a: u16, b: u16) -> bool {
@@ -176,7 +176,7 @@ impl Crowd {
     }
 
     fn latency(&mut self) -> Duration {
-        Duration::from_micros(self.dice.random_range(LATENCY_MICROS / 10..LATENCY_MICROS))
+        Duration::from_micros(self.rng.random_range(LATENCY_MICROS / 10..LATENCY_MICROS))
     }
 
     fn schedule(&mut self, after: Duration, event: Event) {
@@ -201,8 +201,8 @@ impl Crowd {
         let agent = self.agents.get_mut(&to).unwrap();
         match agent.life {
             Life::Runs => {}
-            Life::Stands => return agent.hold(event),
-            Life::Killed | Life::Dark => return,
+            Life::Paused => return agent.hold(event),
+            Life::Killed | Life::HostDown => return,
         }
         match event {
             Event::Datagram { bytes, .. } => {
@@ -256,7 +256,7 @@ impl Crowd {
         self.agents.get_mut(&n).unwrap().life = life;
     }
 
-    /// Lets a process that stood go on: it reads what waits, and looks at the clock in between.
+    /// Resumes a paused process, which reads its socket and runs its timers.
     fn resume(&mut self, n: u16) {
         let agent = self.agents.get_mut(&n).unwrap();
         agent.life = Life::Runs;
@@ -281,7 +281,7 @@ impl Crowd {
             .filter(|agent| agent.life == Life::Runs)
     }
 
-    /// Says whether everybody who runs sees this member so.
+    /// Whether all running agents see this member with this status.
     fn all_see(&self, about: u16, status: MemberStatus) -> bool {
         let id = NodeId::new(u128::from(about));
         let own = addr(about);
@@ -299,7 +299,7 @@ impl Crowd {
         })
     }
 
-    /// Who was seen as failed by somebody, without those.
+    /// The members that any agent saw as failed, except the given ones.
     fn failed_but(&self, dead: &[u16]) -> BTreeSet<u16> {
         let failed = self
             .changes
@@ -311,7 +311,7 @@ impl Crowd {
 }
 
 impl Agent {
-    /// Keeps what comes while the process stands; a full socket drops what comes later.
+    /// Queues what arrives during a pause; a full socket drops datagrams.
     fn hold(&mut self, event: Event) {
         let is_datagram = |event: &Event| matches!(event, Event::Datagram { .. });
         let held = self.waiting.iter().filter(|e| is_datagram(e)).count();

@@ -1,5 +1,5 @@
-//! How well a crowd of fifty knows who is there. Every day a few seeds; `figures_of_many_seeds`
-//! plays many, in release, and prints what the page on gossip shows.
+//! Failure detection among fifty agents. The ordinary tests run a few seeds;
+//! `figures_of_many_seeds` runs many and prints the figures of the gossip page.
 
 use std::ops::RangeInclusive;
 
@@ -35,7 +35,7 @@ fn nobody() -> BTreeSet<u16> {
 fn find(seeds: Seeds, how: Life) -> Figures {
     Figures::of(seeds, |seed| {
         let mut crowd = Crowd::of(CROWD, seed);
-        let victim = crowd.dice.random_range(1..=CROWD);
+        let victim = crowd.rng.random_range(1..=CROWD);
         crowd.end(victim, how);
         let seen = |crowd: &Crowd| crowd.all_see(victim, MemberStatus::Failed);
         let found = crowd.until(Duration::from_mins(1), seen);
@@ -70,14 +70,14 @@ fn leave(seeds: Seeds, loss_percent: u32) -> Figures {
     Figures::of(seeds, |seed| {
         let mut crowd = Crowd::of(CROWD, seed);
         crowd.loss_percent = loss_percent;
-        let leaver = crowd.dice.random_range(1..=CROWD);
+        let leaver = crowd.rng.random_range(1..=CROWD);
         let begin = crowd.now;
         let notice = crowd.step(leaver, Machine::begin_leave);
         crowd.exchange(leaver, notice.witness.unwrap().port());
         crowd.pass(notice.wait);
         crowd.step(leaver, Machine::finish_leave);
         crowd.pass(Duration::from_millis(20));
-        crowd.step(leaver, Machine::repeat_leave);
+        crowd.step(leaver, Machine::finish_leave);
         crowd.end(leaver, Life::Killed);
         let seen = |crowd: &Crowd| crowd.all_see(leaver, MemberStatus::Left);
         let told = crowd.until(Duration::from_mins(1), seen);
@@ -89,13 +89,13 @@ fn leave(seeds: Seeds, loss_percent: u32) -> Figures {
     })
 }
 
-/// Nobody sees a process as failed that stood still for that long, nor does it see others so.
+/// Paused processes are not seen as failed, and do not declare others failed.
 fn survive_a_pause(seeds: Seeds, standing: u16, time: Duration) {
     for seed in seeds {
         let mut crowd = Crowd::of(CROWD, seed);
-        let first = crowd.dice.random_range(1..=CROWD - standing);
+        let first = crowd.rng.random_range(1..=CROWD - standing);
         for n in first..first + standing {
-            crowd.end(n, Life::Stands);
+            crowd.end(n, Life::Paused);
         }
         crowd.pass(time);
         for n in first..first + standing {
@@ -107,13 +107,13 @@ fn survive_a_pause(seeds: Seeds, standing: u16, time: Duration) {
     }
 }
 
-/// How long one of two takes to see that the host of the other is gone, after ten seconds in which
-/// it was late again and again, or was not.
+/// How long an agent takes to see that the other one's host is down, with or without being
+/// overloaded for the ten seconds before.
 fn verdict_alone(seed: u64, was_late: bool) -> Duration {
     let mut crowd = Crowd::of(2, seed);
     for _second in 0..10 {
         if was_late {
-            crowd.end(1, Life::Stands);
+            crowd.end(1, Life::Paused);
         }
         crowd.pass(Duration::from_millis(900));
         if was_late {
@@ -121,7 +121,7 @@ fn verdict_alone(seed: u64, was_late: bool) -> Duration {
         }
         crowd.pass(Duration::from_millis(100));
     }
-    crowd.end(2, Life::Dark);
+    crowd.end(2, Life::HostDown);
     let is_judged = |crowd: &Crowd| crowd.all_see(2, MemberStatus::Failed);
     crowd.until(Duration::from_mins(1), is_judged).unwrap()
 }
@@ -135,7 +135,7 @@ fn all_of_fifty_see_within_three_seconds_that_a_process_died() {
 fn all_of_fifty_see_within_five_seconds_that_a_host_died() {
     // By random probes alone, these three take longer.
     for seed in [19, 23, 29] {
-        find(seed..=seed, Life::Dark).all_below("host gone", Duration::from_secs(5));
+        find(seed..=seed, Life::HostDown).all_below("host gone", Duration::from_secs(5));
     }
 }
 
@@ -160,20 +160,20 @@ fn a_leave_from_fifty_is_no_failure_though_a_quarter_of_all_packets_is_lost() {
 }
 
 #[test]
-fn a_process_that_stands_for_five_seconds_is_not_failed_nor_fails_others() {
+fn a_process_that_is_paused_for_five_seconds_is_not_failed_nor_fails_others() {
     survive_a_pause(1..=2, 1, Duration::from_secs(5));
     survive_a_pause(3..=3, 5, Duration::from_secs(5));
 }
 
 #[test]
-fn who_stood_still_in_doubt_of_another_asks_anew_before_it_judges() {
+fn an_agent_that_was_paused_during_a_suspicion_checks_again_before_the_verdict() {
     for seed in 1..=5 {
         let mut crowd = Crowd::of(2, seed);
-        crowd.end(2, Life::Dark);
-        let doubts = |crowd: &Crowd| crowd.agents[&1].machine.is_in_doubt();
-        crowd.until(Duration::from_secs(5), doubts).unwrap();
+        crowd.end(2, Life::HostDown);
+        let suspects = |crowd: &Crowd| crowd.agents[&1].machine.detector.has_suspicions();
+        crowd.until(Duration::from_secs(5), suspects).unwrap();
         crowd.pass(Duration::from_millis(500));
-        crowd.end(1, Life::Stands);
+        crowd.end(1, Life::Paused);
         crowd.end(2, Life::Runs);
         crowd.pass(Duration::from_secs(4));
         crowd.resume(1);
@@ -183,7 +183,7 @@ fn who_stood_still_in_doubt_of_another_asks_anew_before_it_judges() {
 }
 
 #[test]
-fn who_was_late_itself_is_slower_to_judge_others() {
+fn an_agent_that_was_late_itself_is_slower_to_judge_others() {
     for seed in 1..=5 {
         let [steady, late] = [false, true].map(|was_late| verdict_alone(seed, was_late));
         println!("seed {seed}: steady {steady:.1?}, late {late:.1?}");
@@ -193,7 +193,7 @@ fn who_was_late_itself_is_slower_to_judge_others() {
 
 #[test]
 fn a_process_that_never_goes_on_is_failed_within_twelve_seconds() {
-    find(1..=1, Life::Stands).all_below("standing still", Duration::from_secs(12));
+    find(1..=1, Life::Paused).all_below("standing still", Duration::from_secs(12));
 }
 
 #[test]
@@ -201,8 +201,8 @@ fn a_process_that_never_goes_on_is_failed_within_twelve_seconds() {
 fn figures_of_many_seeds() {
     let second = Duration::from_secs(1);
     find(1..=40, Life::Killed).all_below("process killed, seen by all", 5 * second);
-    find(1..=40, Life::Dark).all_below("host gone, seen by all", 5 * second);
-    find(1..=5, Life::Stands).all_below("standing still, seen by all", 12 * second);
+    find(1..=40, Life::HostDown).all_below("host gone, seen by all", 5 * second);
+    find(1..=5, Life::Paused).all_below("standing still, seen by all", 12 * second);
     heal(1..=5, 90 * second).all_below("cut of 90 s through the middle, healed", 10 * second);
     for loss in [0, 10, 25] {
         leave(1..=10, loss).all_below(&format!("leave at {loss} % loss"), 5 * second);

@@ -21,22 +21,22 @@ pub(super) struct Step {
     id: StreamId,
     from: u16,
     to: u16,
-    errand: Errand,
+    call: Call,
     doing: Doing,
 }
 
 #[derive(Debug)]
 enum Doing {
-    /// The asker is connected and shows his list.
+    /// The caller is connected and sends its list.
     Ask,
     Question(Vec<u8>),
     Answer(Vec<u8>),
-    /// The asker's patience, or the stream, is at its end.
-    End(Answered),
+    /// The call has timed out or failed.
+    End(Check),
 }
 
 impl Step {
-    /// Who sent it, and to whom it happens.
+    /// The sender and the receiver.
     pub(super) const fn way(&self) -> (u16, u16) {
         match self.doing {
             Doing::Question(_) => (self.from, self.to),
@@ -47,15 +47,15 @@ impl Step {
 
 impl Crowd {
     pub(super) fn exchange(&mut self, from: u16, to: u16) {
-        self.run(from, Errand::Exchange(addr(to)));
+        self.run(from, Call::Exchange(addr(to)));
     }
 
-    /// Opens the stream that an errand needs.
-    pub(super) fn run(&mut self, from: u16, errand: Errand) {
+    /// Opens the connection for a call.
+    pub(super) fn run(&mut self, from: u16, call: Call) {
         let tuning = Tuning::default();
-        let (to, patience) = match errand {
-            Errand::Exchange(to) | Errand::Meet(to, _) => (to.port(), tuning.join_deadline),
-            Errand::Confirm(Identity { addr: to, .. }) | Errand::Recall(to, _) => {
+        let (to, patience) = match call {
+            Call::Exchange(to) | Call::ExchangeWith(to, _) => (to.port(), tuning.join_deadline),
+            Call::CheckSuspect(Identity { addr: to, .. }) | Call::CheckHome(to, _) => {
                 (to.port(), tuning.confirmation)
             }
         };
@@ -67,21 +67,21 @@ impl Crowd {
                 id,
                 from,
                 to,
-                errand,
+                call,
                 doing,
             })
         };
         let handshake = self.delay(FIRST_AGAIN, 2);
         let life = self.agents[&to].life;
-        let is_reachable = life != Life::Dark && !self.is_cut(from, to) && handshake < patience;
+        let is_reachable = life != Life::HostDown && !self.is_cut(from, to) && handshake < patience;
         if !is_reachable {
-            return self.schedule(patience, step(Doing::End(Answered::Unreachable)));
+            return self.schedule(patience, step(Doing::End(Check::Unreachable)));
         }
         if life == Life::Killed {
-            return self.schedule(handshake, step(Doing::End(Answered::Gone)));
+            return self.schedule(handshake, step(Doing::End(Check::Gone)));
         }
         self.schedule(handshake, step(Doing::Ask));
-        self.schedule(patience, step(Doing::End(Answered::Silent)));
+        self.schedule(patience, step(Doing::End(Check::Silent)));
     }
 
     /// How long it takes until so many packets came through, one after the other.
@@ -100,7 +100,7 @@ impl Crowd {
             id,
             from,
             to,
-            errand,
+            call,
             doing,
         } = step;
         let next = |doing| {
@@ -108,42 +108,42 @@ impl Crowd {
                 id,
                 from,
                 to,
-                errand,
+                call,
                 doing,
             })
         };
         match doing {
             Doing::Ask => {
-                let asked = self.step(from, |machine, _| machine.picture());
+                let asked = self.step(from, |machine, _| machine.list());
                 let Some(question) = asked else { return };
                 let after = self.delay(DATA_AGAIN, 1);
                 self.schedule(after, next(Doing::Question(question.encode())));
             }
             Doing::Question(bytes) => {
-                let Message::Picture(picture) = Message::parse(&bytes).unwrap() else {
+                let Message::List(list) = Message::parse(&bytes).unwrap() else {
                     panic!("a question that is no list");
                 };
-                let answer = self.step(to, |machine, now| machine.answer(now, *picture));
+                let answer = self.step(to, |machine, now| machine.answer(now, *list));
                 let after = self.delay(DATA_AGAIN, 1);
                 self.schedule(after, next(Doing::Answer(answer.encode())));
             }
             Doing::Answer(bytes) if self.open.remove(&id) => {
                 let message = Message::parse(&bytes).unwrap();
                 let taken = self.step(from, |machine, now| {
-                    machine.take_answer(now, addr(to), message)
+                    machine.push_pull(now, |it| it.take_answer(addr(to), message))
                 });
-                if let Errand::Confirm(suspect) = &errand {
-                    self.report(from, errand, Answered::by(suspect, &taken));
+                if let Call::CheckSuspect(suspect) = &call {
+                    self.report(from, call, Check::of(suspect, &taken));
                 }
             }
-            Doing::End(answered) if self.open.remove(&id) => self.report(from, errand, answered),
+            Doing::End(check) if self.open.remove(&id) => self.report(from, call, check),
             Doing::Answer(_) | Doing::End(_) => {}
         }
     }
 
-    fn report(&mut self, asker: u16, errand: Errand, answered: Answered) {
-        if let Errand::Confirm(suspect) = errand {
-            self.step(asker, |machine, now| machine.asked(now, &suspect, answered));
+    fn report(&mut self, asker: u16, call: Call, check: Check) {
+        if let Call::CheckSuspect(suspect) = call {
+            self.step(asker, |machine, now| machine.checked(now, &suspect, check));
         }
     }
 }

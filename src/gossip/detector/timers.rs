@@ -1,4 +1,4 @@
-//! What is due when. Plain data: the driver sleeps, the machine looks here.
+//! The timers of the failure detector, as plain data. The driver does the sleeping.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ use crate::gossip::identity::Identity;
 /// Something that is due.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Due {
-    /// A timer of the failure detector.
+    /// A timer of foca.
     Timer(Timer<Identity>),
-    /// A look at somebody who is doubted.
-    Doubt(Identity),
+    /// The next ping of a suspect.
+    Suspicion(Identity),
 }
 
-/// Everything that is due, in the order of time, and of setting within one instant.
+/// Timers in the order of their times; equal ones in the order in which they were set.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     queue: BTreeMap<(Instant, u64), Due>,

@@ -1,4 +1,4 @@
-//! The task that reads datagrams and keeps the machine's time.
+//! The task that receives datagrams and runs the machine's timers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
 use tracing::debug;
 
-use super::Shell;
+use super::Driver;
 use crate::gossip::machine::Machine;
 use crate::gossip::wire::DATAGRAM_BYTES_MAX;
 use crate::host::Datagrams;
 
-/// How many datagrams are read before the clock is looked at. Datagrams come first, so that the
-/// answer to a probe that waits in the queue of a busy machine counts before its deadline does;
-/// a flood must not stop the clock all the same.
+/// The most datagrams that are read before timers run. Datagrams come first, so that on a busy host
+/// an acknowledgement in the socket counts before its timeout. The limit keeps a flood from
+/// starving the timers.
 const BURST: u32 = 64;
 
 /// How long to wait after the system failed to read.
@@ -22,19 +22,19 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// Runs until told to stop.
 pub(crate) async fn run_datagrams(
-    shell: Arc<Shell>,
+    driver: Arc<Driver>,
     socket: Arc<dyn Datagrams>,
     mut stop: watch::Receiver<bool>,
 ) {
-    // One byte more than is taken, so that a datagram that was cut shows.
+    // One extra byte, to recognise datagrams that are too long.
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX + 1];
     let mut burst = 0;
     loop {
         if burst >= BURST {
             burst = 0;
-            shell.step(Machine::wake);
+            driver.step(Machine::wake);
         }
-        let wake = shell.step(|machine, _| machine.next_wake());
+        let wake = driver.step(|machine, _| machine.next_wake());
         tokio::select! {
             biased;
             _ = stop.changed() => return,
@@ -43,7 +43,7 @@ pub(crate) async fn run_datagrams(
                 match received {
                     Ok((len, from)) => {
                         let datagram = buffer.get(..len).unwrap_or_default();
-                        shell.step(|machine, now| machine.receive(now, from, datagram));
+                        driver.step(|machine, now| machine.receive(now, from, datagram));
                     }
                     Err(error) => {
                         debug!(%error, "datagram not received");
@@ -53,9 +53,9 @@ pub(crate) async fn run_datagrams(
             }
             () = sleep_until(wake) => {
                 burst = 0;
-                shell.step(Machine::wake);
+                driver.step(Machine::wake);
             }
-            () = shell.sooner.notified() => {}
+            () = driver.sooner.notified() => {}
         }
     }
 }

@@ -1,65 +1,68 @@
-//! The machine's arms: sockets, streams, and the tasks that move it.
+//! The sockets and tasks that drive the state machine.
 //!
-//! The machine lies behind a lock that is held for one step and never over a wait. Lists are shown
-//! under that lock too, so that nobody sees them out of order.
+//! The machine is behind a lock that is held for one step and never across an `await`. Member lists
+//! are published under that lock, so readers see them in order.
 
 mod bind;
-mod claim;
 mod datagrams;
 mod exchange;
+mod serve;
+mod slots;
 mod streams;
-mod waiting;
 
-use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
+use super::call::Call;
+use super::config::Tuning;
 use super::conflict_log::SeenConflict;
-use super::machine::{Effects, Errand, Machine};
-use super::table::by_name;
+use super::machine::{Effects, Machine};
+use super::table::{Table, by_name};
 use crate::host::{Datagrams, Host};
 use crate::types::Member;
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
 pub(crate) use exchange::{exchange, join};
-pub(crate) use streams::{run_errands, run_listener};
+pub(crate) use streams::{run_calls, run_listener};
 
-/// How many errands may wait; one more is dropped, and comes up again by itself.
-pub(crate) const ERRANDS_MAX: usize = 64;
+/// How many calls may wait. Further ones are dropped; the machine asks for them again later.
+pub(crate) const CALLS_MAX: usize = 64;
 
-/// The machine and what it acts through.
+/// The state machine with its input and output.
 #[derive(Debug)]
-pub(crate) struct Shell {
+pub(crate) struct Driver {
     machine: Mutex<Machine>,
+    tuning: Tuning,
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
     members: watch::Sender<Arc<[Member]>>,
     conflicts: watch::Sender<Arc<[SeenConflict]>>,
-    errands: mpsc::Sender<Errand>,
+    calls: mpsc::Sender<Call>,
     sooner: Notify,
 }
 
-impl Shell {
-    /// Gives a machine a host to dial from and a port to send by.
+impl Driver {
+    /// Connects a machine to the network.
     pub(crate) fn new(
         mut machine: Machine,
+        tuning: Tuning,
         host: Arc<dyn Host>,
         socket: Arc<dyn Datagrams>,
-        errands: mpsc::Sender<Errand>,
+        calls: mpsc::Sender<Call>,
     ) -> Self {
         machine.wake(Instant::now());
         let first = machine.take_effects().members;
         Self {
             machine: Mutex::new(machine),
+            tuning,
             host,
             socket,
             members: watch::Sender::new(first.unwrap_or_default()),
             conflicts: watch::Sender::new(Arc::default()),
-            errands,
+            calls,
             sooner: Notify::new(),
         }
     }
@@ -77,9 +80,9 @@ impl Shell {
         result
     }
 
-    /// Where this agent runs.
-    pub(crate) fn host(&self) -> &dyn Host {
-        &*self.host
+    /// Reads or changes the table in one step.
+    pub(crate) fn with_table<T>(&self, work: impl FnOnce(&mut Table) -> T) -> T {
+        self.step(|machine, now| machine.with_table(now, work))
     }
 
     /// The list of members as it is now.
@@ -105,36 +108,29 @@ impl Shell {
         if let Some(conflicts) = effects.conflicts {
             self.conflicts.send_replace(conflicts);
         }
-        for errand in effects.errands {
-            if self.errands.try_send(errand).is_err() {
-                debug!(?errand, "errand dropped");
+        for call in effects.calls {
+            if self.calls.try_send(call).is_err() {
+                debug!(?call, "push/pull skipped: too many are waiting");
             }
         }
         for (to, datagram) in effects.datagrams {
-            let counters = machine.counters_mut();
-            let counter = match self.send(to, &datagram) {
-                Ok(()) => &mut counters.datagrams_sent,
+            // A full socket buffer drops the datagram, as any router may.
+            match self.socket.send(to, &datagram) {
+                Ok(()) => machine.report.counters.datagrams_sent += 1,
                 Err(error) => {
                     debug!(addr = %to, %error, "datagram not sent");
-                    &mut counters.datagrams_unsent
+                    machine.report.counters.datagrams_unsent += 1;
                 }
-            };
-            *counter = counter.saturating_add(1);
+            }
         }
-    }
-
-    /// Hands a datagram to the system; a full queue drops it, like every other hop may.
-    fn send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.socket.send(to, datagram)
     }
 }
 
-/// One line per member that was forgotten; all other changes are for the agent to tell, since it
-/// knows what they mean.
+/// Logs each member that was removed from the list. The agent logs all other changes.
 fn log_forgotten(before: &[Member], after: &[Member]) {
     let has_it = |member: &Member| {
         let found = after.binary_search_by_key(&by_name(member), by_name);
-        // One with a new name is elsewhere in the list.
+        // A renamed member has another position in the sorted list.
         found.is_ok() || after.iter().any(|m| m.says.node_id == member.says.node_id)
     };
     for member in before {

@@ -1,27 +1,24 @@
-//! The failure detector, foca, and the four things it asks of us: a codec, a handler for news, a
-//! runtime that collects what it wants done, and a configuration for the size of the pool.
+//! What foca needs from its user: a codec, a broadcast handler, a runtime that collects its output,
+//! and a configuration.
 //!
-//! The codec is where strangers are kept out: foca never hears of a member that the table did not
-//! admit.
+//! The codec hides from foca all members that the table has not admitted.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use foca::{Config, Foca, Header, Message, Notification, PostcardCodec, Timer};
+use foca::{Config, Header, Message, Notification, PostcardCodec, Timer};
 use rand::rngs::StdRng;
 
-use super::config::Tuning;
-use super::identity::Identity;
-use super::table::Table;
-use super::wire::{Malformed, News, PAYLOAD_BYTES_MAX, parse_news};
+use crate::gossip::config::Tuning;
+use crate::gossip::identity::Identity;
+use crate::gossip::table::SharedTable;
+use crate::gossip::wire::{Malformed, News, PAYLOAD_BYTES_MAX, parse_news};
 use crate::types::NodeId;
 
-/// The failure detector with our parts in it.
-pub(crate) type Swim = Foca<Identity, Codec, StdRng, NewsHandler>;
+/// foca with our codec and broadcast handler.
+pub(crate) type Foca = foca::Foca<Identity, Codec, StdRng, NewsHandler>;
 
 /// How many members one round of gossip, or one indirect probe, goes to (memberlist's
 /// `GossipNodes` and `IndirectChecks`).
@@ -31,32 +28,15 @@ const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 /// send it twice, and one lost datagram would leave a member without it.
 const TRANSMISSIONS_MIN: u8 = 10;
 
-/// How many more times for each doubling of the pool. With two, one of fifty missed a failure.
+/// Extra transmissions for each doubling of the cluster. With two, one of fifty agents missed a
+/// failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
-/// How often a pool doubles before suspicion begins to grow with it.
+/// The suspicion timeout grows only beyond this many doublings of the cluster.
 const SUSPICION_DOUBLINGS: u32 = 6;
 
-/// The table as the parts inside foca reach it. Only one thread at a time is ever inside the
-/// machine, so the lock is never waited for.
-#[derive(Debug, Clone)]
-pub(crate) struct SharedTable(Arc<Mutex<Table>>);
-
-impl SharedTable {
-    /// Shares a table.
-    pub(crate) fn new(table: Table) -> Self {
-        Self(Arc::new(Mutex::new(table)))
-    }
-
-    /// The table. A panic elsewhere cannot leave it half changed in a way that matters more than
-    /// going on does.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Makes the failure detector of a new agent.
-pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &SharedTable) -> Swim {
+pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &SharedTable) -> Foca {
     let codec = Codec {
         table: table.clone(),
         sender: identity,
@@ -86,8 +66,8 @@ pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
     }
 }
 
-/// How long a suspect of a pool of this many members has. News takes longer to go round in a large
-/// pool; up to 64 members it does in less than half a second (measured).
+/// The suspicion timeout for a cluster of this size. A refutation takes longer to spread in a large
+/// cluster; up to 64 members it takes less than 0.5 s (measured).
 pub(crate) fn suspicion(tuning: &Tuning, members: usize) -> Duration {
     let digits = doublings(members).max(SUSPICION_DOUBLINGS);
     tuning.suspicion.saturating_mul(digits) / SUSPICION_DOUBLINGS
@@ -99,20 +79,20 @@ fn doublings(members: usize) -> u32 {
     members.checked_ilog2().unwrap_or(0)
 }
 
-/// What foca wants done, in its order.
+/// The output of foca, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes {
+pub(crate) struct Output {
     /// Payloads to send.
     pub(crate) payloads: Vec<(SocketAddr, Vec<u8>)>,
     /// Timers to set.
     pub(crate) timers: Vec<(Duration, Timer<Identity>)>,
-    /// Somebody came, went, or changed his identity.
+    /// A member came up, went down, or changed its identity.
     pub(crate) changed: bool,
     /// This agent was declared down and returned under this identity.
     pub(crate) rejoined: Option<Identity>,
 }
 
-impl foca::Runtime<Identity> for Wishes {
+impl foca::Runtime<Identity> for Output {
     fn notify(&mut self, notification: Notification<'_, Identity>) {
         self.changed = true;
         if let Notification::Rejoin(identity) = notification {
@@ -130,33 +110,15 @@ impl foca::Runtime<Identity> for Wishes {
 }
 
 /// Why a datagram was not read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
-    /// Its bytes are malformed, or ours do not fit.
-    Postcard(postcard::Error),
-    /// Its sender was not admitted.
-    Stranger,
+    #[error("malformed datagram")]
+    Postcard(#[source] postcard::Error),
+    #[error("the sender is not in the member list")]
+    UnknownSender,
 }
 
-impl fmt::Display for CodecError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Postcard(_) => f.write_str("reading or writing a datagram"),
-            Self::Stranger => f.write_str("a datagram of somebody who was not admitted"),
-        }
-    }
-}
-
-impl std::error::Error for CodecError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Postcard(source) => Some(source),
-            Self::Stranger => None,
-        }
-    }
-}
-
-/// Reads and writes what foca sends, and turns strangers away.
+/// Encodes and decodes foca's messages, and rejects unknown senders.
 #[derive(Debug)]
 pub(crate) struct Codec {
     table: SharedTable,
@@ -174,7 +136,7 @@ impl foca::Codec<Identity> for Codec {
     ) -> Result<(), CodecError> {
         self.table
             .lock()
-            .observe_own_incarnation(header.src_incarnation);
+            .update_own(|own| own.incarnation = header.src_incarnation);
         PostcardCodec
             .encode_header(header, buf)
             .map_err(CodecError::Postcard)
@@ -185,12 +147,13 @@ impl foca::Codec<Identity> for Codec {
             .decode_header(buf)
             .map_err(CodecError::Postcard)?;
         let mut table = self.table.lock();
-        if !table.admits(&header.src) {
-            // Who speaks to somebody else would draw a blank agent into its cluster.
-            if header.dst.node_id == table.own() {
-                table.note_stranger(header.src);
+        if !table.list.contains(&header.src) {
+            // If the datagram is for the previous owner of this address, calling its sender back
+            // would draw a blank agent into the wrong cluster.
+            if header.dst.node_id == table.list.own().node_id {
+                table.pending.unknown_sender = Some(header.src.addr);
             }
-            return Err(CodecError::Stranger);
+            return Err(CodecError::UnknownSender);
         }
         self.sender = header.src;
         Ok(header)
@@ -206,12 +169,12 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)
     }
 
-    /// An update about a stranger becomes one that says nothing: that the sender is alive.
+    /// Replaces an update about an unknown member by a harmless one: that the sender is alive.
     fn decode_member(&mut self, buf: impl Buf) -> Result<foca::Member<Identity>, CodecError> {
         let member: foca::Member<Identity> = PostcardCodec
             .decode_member(buf)
             .map_err(CodecError::Postcard)?;
-        if self.table.lock().admits(member.id()) {
+        if self.table.lock().list.contains(member.id()) {
             Ok(member)
         } else {
             Ok(foca::Member::alive(self.sender))
@@ -219,7 +182,7 @@ impl foca::Codec<Identity> for Codec {
     }
 }
 
-/// What a newer piece of news makes superfluous: the older one of its kind about the same member.
+/// Identifies queued news: newer news of the same kind about the same member replaces it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NewsKey {
     node_id: NodeId,
@@ -232,8 +195,7 @@ impl foca::Invalidates for NewsKey {
     }
 }
 
-/// Has foca pass on what this agent puts into it. News that comes in is read before foca sees the
-/// datagram, by [`read_news`].
+/// Lets foca broadcast this agent's queue. Received news is handled by [`read_news`] instead.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NewsHandler;
 
@@ -262,14 +224,12 @@ impl foca::BroadcastHandler<Identity> for NewsHandler {
     }
 }
 
-/// Who sent a payload; nothing if it is malformed.
-pub(crate) fn speaker(payload: &[u8]) -> Option<Identity> {
-    let mut rest = payload;
-    let header = foca::Codec::<Identity>::decode_header(&mut PostcardCodec, &mut rest).ok()?;
-    Some(header.src)
+/// Takes foca's header off the front of a payload.
+pub(super) fn take_header(rest: &mut &[u8]) -> Option<Header<Identity>> {
+    foca::Codec::<Identity>::decode_header(&mut PostcardCodec, rest).ok()
 }
 
-/// A ping that the failure detector did not think of, with what it says of a member, if anything.
+/// Encodes a ping outside foca's probe cycle, optionally with an update about a member.
 pub(crate) fn encode_ping(
     header: &Header<Identity>,
     news: Option<&foca::Member<Identity>>,
@@ -283,27 +243,21 @@ pub(crate) fn encode_ping(
     Some(payload)
 }
 
-/// The news that a payload carries; none if it is for somebody else, who had this address before, or
-/// malformed, which foca finds out too.
+/// The news in a payload; none if the payload is malformed or for another node. Items of an unknown
+/// kind are skipped.
 ///
-/// It is read first because it may be the word that admits the sender: in a crowd of joiners most
-/// datagrams come from somebody who was not heard of a moment ago.
+/// News is read before foca sees the payload, because it may contain the announcement that admits
+/// the sender. That is common when many agents join at once.
 pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
-    let mut rest = payload;
-    let Ok(header) = foca::Codec::<Identity>::decode_header(&mut PostcardCodec, &mut rest) else {
-        return Vec::new();
-    };
-    if header.dst.node_id != own {
-        return Vec::new();
-    }
-    if header.message != Message::Broadcast && skip_updates(&mut rest).is_none() {
-        return Vec::new();
-    }
-    let mut news = Vec::new();
-    while let Some(item) = take_item(&mut rest) {
-        news.extend(parse_news(item));
-    }
-    news
+    items(payload, own).flat_map(parse_news).collect()
+}
+
+/// The items that follow foca's own data in a payload for this agent.
+pub(super) fn items(mut rest: &[u8], own: NodeId) -> impl Iterator<Item = &[u8]> {
+    let header = take_header(&mut rest).filter(|header| header.dst.node_id == own);
+    let is_valid = header
+        .is_some_and(|it| it.message == Message::Broadcast || skip_updates(&mut rest).is_some());
+    std::iter::from_fn(move || take_item(&mut rest).filter(|_| is_valid))
 }
 
 /// Skips the updates about members, which come before the news.
@@ -328,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suspicion_and_transmissions_grow_slowly_with_the_pool() {
+    fn suspicion_and_transmissions_grow_slowly_with_the_cluster() {
         let tuning = Tuning::default();
         let rows = [
             (1, 2_000, 10),

@@ -1,21 +1,18 @@
-//! When to gossip: at once when there is news, then quickly, then slowly, and never when there is
-//! nothing left to say.
+//! When to gossip: at once when there is news, then quickly, then slowly, and not at all when the
+//! queue is empty.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Machine;
-
-/// The shortest time between two rounds. News that comes in between waits for the next one, so
-/// that a crowd of joiners is one burst and not a storm.
+/// The shortest time between two rounds, so that the news of many joins share datagrams.
 const SHORT: Duration = Duration::from_millis(20);
 
 /// The time between rounds once the news is old (memberlist's `GossipInterval`).
 const LONG: Duration = Duration::from_millis(200);
 
-/// How many rounds follow each other quickly. Each goes to three members, and those pass it on
-/// at once too, so four reach everybody in a small pool whatever the dice say.
+/// The number of quick rounds. Each goes to three members, which pass the news on at once, so four
+/// rounds reach all members of a small cluster.
 const QUICK_ROUNDS: u8 = 4;
 
 /// Decides when the next round is.
@@ -27,7 +24,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// No round was yet.
+    /// The first round may start at once.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             last: now.checked_sub(SHORT).unwrap_or(now),
@@ -36,7 +33,7 @@ impl Pace {
         }
     }
 
-    /// There is news.
+    /// Starts the quick rounds.
     pub(super) const fn hurry(&mut self) {
         self.quick_left = QUICK_ROUNDS;
     }
@@ -46,8 +43,8 @@ impl Pace {
         self.next
     }
 
-    /// Says whether a round is due, given that there is something to say.
-    fn take_round(&mut self, now: Instant) -> bool {
+    /// Whether a round is due. If so, it counts as done.
+    pub(super) fn take_round(&mut self, now: Instant) -> bool {
         if now < self.due() {
             return false;
         }
@@ -57,41 +54,13 @@ impl Pace {
     }
 
     /// Sets the next round, or none if there is nothing to say.
-    fn plan(&mut self, has_news: bool) {
+    pub(super) fn plan(&mut self, has_news: bool) {
         self.next = has_news.then(|| self.due());
     }
 
     fn due(&self) -> Instant {
         let pause = if self.quick_left > 0 { SHORT } else { LONG };
         self.last + pause
-    }
-}
-
-impl Machine {
-    /// How much waits for its last transmissions.
-    pub(super) fn backlog(&self) -> usize {
-        self.swim
-            .updates_backlog()
-            .saturating_add(self.swim.custom_broadcast_backlog())
-    }
-
-    /// Does a round of gossip if one is due, and plans the next.
-    pub(super) fn gossip_if_due(&mut self, now: Instant) {
-        if self.backlog() == 0 || self.swim.num_members() == 0 {
-            self.pace.plan(false);
-            return;
-        }
-        if self.pace.take_round(now) {
-            self.gossip();
-        }
-        self.pace.plan(self.backlog() > 0);
-    }
-
-    /// Does a round of gossip.
-    pub(super) fn gossip(&mut self) {
-        if let Err(error) = self.swim.gossip(&mut self.wishes) {
-            tracing::debug!(%error, "round of gossip failed");
-        }
     }
 }
 

@@ -67,8 +67,8 @@ mod tests {
         SocketAddr::from(([127, 0, 0, 1], 0))
     }
 
-    /// A computer on which somebody else has every UDP port. Real ports would not do: one that is
-    /// taken for UDP may be taken for TCP too, by another test.
+    /// A host on which every UDP port is taken. With real ports, another test could take the TCP
+    /// port too.
     #[derive(Debug)]
     struct WithoutUdp;
 

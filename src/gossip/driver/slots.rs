@@ -1,8 +1,7 @@
-//! Where streams are that were accepted: first among those that have not said what they are, then
-//! in their turn.
+//! Limits accepted connections. A connection is *silent* until it has sent its header, and then
+//! waits for its turn to be served.
 //!
-//! Whoever opens streams and says nothing takes no turn from others, and when too many are silent
-//! the one that has been so for longest goes.
+//! Silent connections do not delay the others. If there are too many, the oldest is closed.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
 
-/// How many streams that said what they are are served at once; the others wait (gossip study, 8).
+/// How many connections are served at once.
 const SERVED_MAX: usize = 64;
 
 /// How many streams may be silent. Chosen: four times those that are served, and few descriptors.
@@ -20,23 +19,23 @@ const SILENT_MAX: usize = 256;
 /// How many streams there may be at all.
 pub(super) const STREAMS_MAX: usize = SILENT_MAX + 2 * SERVED_MAX;
 
-/// The room of one listener.
+/// The connections of one listener.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct Slots {
     turns: Arc<Semaphore>,
     next: AtomicU64,
     /// By number, so the oldest first.
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
 }
 
-/// A stream's place among the silent; given up when dropped.
+/// The slot of a silent connection; released when dropped.
 #[derive(Debug)]
-pub(crate) struct Seat {
-    room: Arc<Room>,
+pub(crate) struct Slot {
+    slots: Arc<Slots>,
     number: u64,
 }
 
-impl Room {
+impl Slots {
     pub(super) fn new() -> Self {
         Self {
             turns: Arc::new(Semaphore::new(SERVED_MAX)),
@@ -45,9 +44,8 @@ impl Room {
         }
     }
 
-    /// A place for a stream that was accepted. The one that has been silent for longest ends if
-    /// there would be too many.
-    pub(super) fn seat(self: &Arc<Self>) -> Seat {
+    /// A slot for a new connection. Closes the oldest silent connection if there are too many.
+    pub(super) fn slot(self: &Arc<Self>) -> Slot {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut silent = self.silent();
         if silent.len() >= SILENT_MAX
@@ -56,13 +54,13 @@ impl Room {
             oldest.abort();
         }
         silent.insert(number, None);
-        Seat {
-            room: Arc::clone(self),
+        Slot {
+            slots: Arc::clone(self),
             number,
         }
     }
 
-    /// Says which task has the place, unless that task has already left it.
+    /// Records the task of a slot, unless the slot was already released.
     pub(super) fn taken(&self, number: u64, by: AbortHandle) {
         if let Some(place) = self.silent().get_mut(&number) {
             *place = Some(by);
@@ -74,22 +72,22 @@ impl Room {
     }
 }
 
-impl Seat {
+impl Slot {
     pub(super) const fn number(&self) -> u64 {
         self.number
     }
 
-    /// Leaves the silent and waits for its turn; none once the room is closed.
+    /// Releases the slot and waits for a turn to be served.
     pub(super) async fn turn(self) -> Option<OwnedSemaphorePermit> {
-        let turns = Arc::clone(&self.room.turns);
+        let turns = Arc::clone(&self.slots.turns);
         drop(self);
         turns.acquire_owned().await.ok()
     }
 }
 
-impl Drop for Seat {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.room.silent().remove(&self.number);
+        self.slots.silent().remove(&self.number);
     }
 }
 
@@ -102,17 +100,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_has_been_silent_for_longest_goes_when_there_are_too_many() {
-        let room = Arc::new(Room::new());
+    async fn the_oldest_silent_connection_is_closed_when_there_are_too_many() {
+        let slots = Arc::new(Slots::new());
         let mut tasks = Vec::new();
         for _ in 0..SILENT_MAX + 2 {
-            let seat = room.seat();
-            let number = seat.number();
+            let slot = slots.slot();
+            let number = slot.number();
             let task = tokio::spawn(async move {
                 pending::<()>().await;
-                drop(seat);
+                drop(slot);
             });
-            room.taken(number, task.abort_handle());
+            slots.taken(number, task.abort_handle());
             tasks.push(task);
         }
         let kept = tasks.split_off(2);
@@ -120,21 +118,21 @@ mod tests {
             assert!(task.await.unwrap_err().is_cancelled());
         }
         assert!(kept.iter().all(|task| !task.is_finished()));
-        assert_eq!(room.silent().len(), SILENT_MAX);
+        assert_eq!(slots.silent().len(), SILENT_MAX);
     }
 
     #[tokio::test]
-    async fn who_says_what_it_is_leaves_the_silent_and_waits_for_its_turn() {
-        let room = Arc::new(Room::new());
+    async fn a_connection_with_a_header_releases_its_slot_and_waits_for_its_turn() {
+        let slots = Arc::new(Slots::new());
         let mut turns = Vec::new();
         for _ in 0..SERVED_MAX {
-            turns.push(room.seat().turn().await.unwrap());
+            turns.push(slots.slot().turn().await.unwrap());
         }
-        let seat = room.seat();
-        room.taken(seat.number(), tokio::spawn(pending::<()>()).abort_handle());
-        let mut next = Box::pin(seat.turn());
+        let slot = slots.slot();
+        slots.taken(slot.number(), tokio::spawn(pending::<()>()).abort_handle());
+        let mut next = Box::pin(slot.turn());
         assert!(next.as_mut().now_or_never().is_none());
-        assert!(room.silent().is_empty());
+        assert!(slots.silent().is_empty());
         turns.pop();
         assert!(next.now_or_never().is_some());
     }

@@ -1,0 +1,232 @@
+//! Decides whether a received member list or announcement is merged, deferred or refused.
+//!
+//! The sender of a list is checked first; a conflict with it refuses the push/pull on both sides.
+//! A conflict with another member of its list skips only that member.
+//!
+//! A blank agent that has met two clusters is *ambiguous*. It sends no datagrams, because it would
+//! introduce the blank agents of each cluster to the other one. Its member list names one member of
+//! each cluster, so that both refuse it.
+
+mod clusters;
+mod deferred;
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+
+use self::clusters::MetClusters;
+use self::deferred::Deferred;
+use super::conflict::{Conflict, ConflictKind, Party, RefusedBy};
+use super::table::{List, Table, Update, rules};
+use super::wire::{MemberList, News, Record};
+use crate::types::{Announcement, ClusterId, NodeId, Role};
+
+/// The most clusters that are remembered; with two, none is joined anyway.
+const CLUSTERS_MAX: usize = 4;
+
+/// What a blank agent knows of clusters, apart from its member list.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    /// Present until the agent's own join sources have answered.
+    deferred: Option<Deferred>,
+    met: MetClusters,
+    /// The result of the last [`Self::is_ambiguous`].
+    was_ambiguous: bool,
+}
+
+impl Admission {
+    /// Defers lists and announcements that name a cluster, until [`Self::open`].
+    pub(crate) fn reserve(&mut self) {
+        self.deferred.get_or_insert_default();
+    }
+
+    /// Stops deferring. Returns the lists to merge: none if the sources have led to a cluster.
+    pub(crate) fn open(&mut self, list: &List) -> Vec<MemberList> {
+        let wanted = self.deferred.take().filter(|_| list.cluster().is_none());
+        wanted.unwrap_or_default().into_lists()
+    }
+
+    pub(crate) const fn is_deferring(&self, list: &List) -> bool {
+        self.deferred.is_some() && list.cluster().is_none()
+    }
+
+    /// Keeps a list for later if it comes too early; otherwise gives it back. A sender with this
+    /// agent's node id is never deferred, because both have to learn of the conflict.
+    pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
+        let is_early = self.is_deferring(list)
+            && theirs.from.says.node_id != list.own().node_id
+            && theirs.cluster().is_some();
+        let Some(deferred) = self.deferred.as_mut().filter(|_| is_early) else {
+            return Some(theirs);
+        };
+        deferred.add_list(theirs);
+        None
+    }
+
+    /// Keeps an announcement for later if it names a cluster.
+    pub(crate) fn defer_news(&mut self, news: News) {
+        if let (Some(deferred), News::Says { says, renewal }) = (&mut self.deferred, news) {
+            deferred.add(says, renewal);
+        }
+    }
+
+    /// Whether this agent is blank and knows two clusters. The cluster of its list counts too: it
+    /// may have come from another blank agent, without any meeting.
+    pub(crate) fn is_ambiguous(&mut self, now: Instant, list: &List) -> bool {
+        let mut clusters = self.met.recent(now).chain(list.cluster());
+        let first = clusters.next();
+        self.was_ambiguous = list.own().cluster.is_none() && clusters.any(|it| Some(it) != first);
+        self.was_ambiguous
+    }
+
+    pub(crate) const fn was_ambiguous(&self) -> bool {
+        self.was_ambiguous
+    }
+
+    /// The clusters that a blank agent has met, deferred, or holds a claim of.
+    pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
+        if table.list.own().cluster.is_some() {
+            return BTreeSet::new();
+        }
+        let mut clusters: BTreeSet<_> = self.met.recent(now).collect();
+        clusters.extend(table.claims.clusters());
+        if self.is_deferring(&table.list) {
+            clusters.extend(self.deferred.iter().flat_map(Deferred::clusters));
+        }
+        clusters
+    }
+
+    /// Remembers the cluster of a push/pull partner, unless it is in another datacenter.
+    pub(crate) fn meet(&mut self, now: Instant, list: &List, partner: &Record) {
+        if list.own().cluster.is_none() && partner.says.datacenter == list.own().datacenter {
+            self.met.add(now, partner);
+        }
+    }
+
+    /// The member list to send in a push/pull.
+    pub(crate) fn outgoing(&self, table: &Table) -> Option<MemberList> {
+        let own = table.list.own().node_id;
+        let mut others: Vec<Record> = table.records().collect();
+        let from = others.swap_remove(others.iter().position(|it| it.says.node_id == own)?);
+        if self.was_ambiguous {
+            others = self.met.members().cloned().collect();
+        }
+        Some(MemberList { from, others })
+    }
+
+    /// Applies or defers the news of a datagram. Returns the members whose entries changed.
+    pub(crate) fn apply_news(&mut self, table: &mut Table, news: Vec<News>) -> BTreeSet<NodeId> {
+        let mut changed = BTreeSet::new();
+        let is_deferring = self.is_deferring(&table.list);
+        for news in news {
+            let (node_id, update) = match news {
+                News::Says { ref says, .. } if is_deferring && says.cluster.is_some() => {
+                    self.defer_news(news);
+                    continue;
+                }
+                News::Says { says, renewal } => (says.node_id, table.apply(says, renewal)),
+                News::Intent(intent) => (intent.node_id, Ok(table.apply_intent(intent))),
+            };
+            match update {
+                Ok(update) => changed.extend((update == Update::New).then_some(node_id)),
+                Err(conflict) => table.pending.conflicts.push(*conflict),
+            }
+        }
+        changed
+    }
+
+    /// Merges the list of a push/pull partner, or refuses the partner and merges nothing.
+    pub(crate) fn merge(
+        &mut self,
+        now: Instant,
+        table: &mut Table,
+        theirs: MemberList,
+    ) -> Result<(), Box<Conflict>> {
+        let MemberList { from, others } = theirs;
+        let is_other = |met: &&Record| met.says.cluster != from.says.cluster;
+        if self.is_ambiguous(now, &table.list)
+            && let Some(other) = self.met.members().find(is_other)
+        {
+            return Err(Box::new(Conflict {
+                kind: ConflictKind::AmbiguousCluster,
+                ours: Party::from(&other.says),
+                theirs: Party::from(&from.says),
+                own: false,
+                refused_by: None,
+            }));
+        }
+        if let Err(conflict) = rules::admit_partner(&table.list, &from.says) {
+            if table.claimed(&from.says).is_some() {
+                table.claims.hold(now, from);
+            }
+            prune_if_in_other_cluster(table, &conflict);
+            return Err(conflict);
+        }
+        rules::admit_list(&table.list, &from.says, &others)?;
+        let partner = from.says.node_id;
+        for record in std::iter::once(from).chain(others) {
+            let node_id = record.says.node_id;
+            match table.apply_record(record) {
+                Ok(Update::New) => table.pending.spread.push(node_id),
+                Ok(Update::Old) => {}
+                Err(conflict) => table.pending.conflicts.push(*conflict),
+            }
+        }
+        if table.pending.spread.contains(&partner) {
+            // The partner is new, so the members in its list may not know this agent either.
+            table.pending.spread.push(table.list.own().node_id);
+        }
+        Ok(())
+    }
+
+    /// Acts on a partner's refusal of this agent.
+    pub(crate) fn refused(&mut self, now: Instant, table: &mut Table, conflict: &Conflict) {
+        let Party { addr, node_id, .. } = conflict.theirs;
+        let is_direct = conflict.refused_by == Some(RefusedBy::Other);
+        match (conflict.kind, is_direct) {
+            // A third member knows another holder of this node id or name: ask the holder itself.
+            (ConflictKind::NodeId, false) => table.follow_ups.conflicting = Some(addr),
+            (ConflictKind::NodeName, false) => table.follow_ups.same_name = Some(addr).zip(node_id),
+            (
+                ConflictKind::NodeId | ConflictKind::NodeName | ConflictKind::AmbiguousCluster,
+                true,
+            ) => {}
+            (ConflictKind::Cluster, true) => return prune_if_in_other_cluster(table, conflict),
+            _ => return,
+        }
+        // The refusal proves that the other party's cluster exists.
+        if let Some(record) = as_record(&conflict.theirs) {
+            self.meet(now, &table.list, &record);
+            self.is_ambiguous(now, &table.list);
+        }
+    }
+}
+
+/// Prunes a member that is listed as blank and has joined another cluster since.
+fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
+    let theirs = &conflict.theirs;
+    if conflict.kind == ConflictKind::Cluster
+        && let Some(known) = theirs.node_id.and_then(|node_id| table.list.get(node_id))
+        && known.says.node_id != table.list.own().node_id
+        && (known.says.cluster.is_none() && theirs.cluster.is_some())
+        && (Some(known.says.generation), known.says.gossip_addr) == (theirs.generation, theirs.addr)
+    {
+        table.prune(known.identity());
+    }
+}
+
+/// A record with what a refusal says about a member. It is incomplete and never enters the table.
+fn as_record(party: &Party) -> Option<Record> {
+    let says = Announcement {
+        node_id: party.node_id?,
+        name: party.name.clone()?,
+        datacenter: party.datacenter.clone()?,
+        generation: party.generation?,
+        version: 0,
+        gossip_addr: party.addr,
+        build: String::new(),
+        cluster: party.cluster,
+        role: Role::Client,
+    };
+    Some(Record::alive(says, 0))
+}

@@ -1,0 +1,52 @@
+//! Local health, as in Lifeguard: an overloaded agent is slower to declare others failed.
+
+use std::time::Duration;
+
+/// A timer that fires later than this means that the agent is overloaded: half the probe timeout.
+pub(super) const LATE: Duration = Duration::from_millis(250);
+
+/// The worst score (memberlist's `AwarenessMaxMultiplier`).
+const WORST: u8 = 8;
+
+/// A score that rises in each second with a late timer, and falls in each other second.
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    score: u8,
+    was_late: bool,
+}
+
+impl Health {
+    pub(super) const fn score(&self) -> u8 {
+        self.score
+    }
+
+    pub(super) fn note_delay(&mut self, delay: Duration) {
+        self.was_late |= delay > LATE;
+    }
+
+    pub(super) fn tick(&mut self) {
+        let step = if std::mem::take(&mut self.was_late) {
+            1
+        } else {
+            -1
+        };
+        self.score = self.score.saturating_add_signed(step).min(WORST);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn health_gets_worse_while_timers_are_late_and_recovers() {
+        let mut health = Health::default();
+        for (delay, expected) in [(LATE * 2, WORST), (LATE / 2, 0)] {
+            for _ in 0..10 {
+                health.note_delay(delay);
+                health.tick();
+            }
+            assert_eq!(health.score(), expected);
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! The failure detector: foca's SWIM, with a ring probe, suspicions that are checked over TCP, and
+//! local health. News is piggybacked on its datagrams.
+
+mod adapter;
+mod health;
+mod pace;
+mod ring;
+mod suspicion;
+mod swim;
+mod timers;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use foca::{Member, State, Timer};
+use rand::rngs::StdRng;
+use tokio::time::Instant;
+
+use self::health::{Health, LATE};
+use self::ring::RingProbe;
+use self::suspicion::{PING_EVERY, Suspicion};
+use self::swim::Swim;
+use self::timers::{Due, Timers};
+use super::call::Call;
+use super::config::Tuning;
+use super::identity::Identity;
+use super::table::SharedTable;
+use crate::types::NodeId;
+pub(crate) use adapter::{CodecError, read_news};
+pub(crate) use suspicion::Check;
+pub(crate) use swim::Phase;
+
+/// The failure detector of one agent.
+#[derive(Debug)]
+pub(crate) struct Detector {
+    pub(crate) swim: Swim,
+    table: SharedTable,
+    tuning: Tuning,
+    timers: Timers,
+    ring: RingProbe,
+    health: Health,
+    suspicions: BTreeMap<NodeId, Suspicion>,
+}
+
+impl Detector {
+    pub(crate) fn new(now: Instant, table: SharedTable, tuning: Tuning, rng: StdRng) -> Self {
+        Self {
+            swim: Swim::new(now, table.clone(), tuning, rng),
+            table,
+            tuning,
+            timers: Timers::default(),
+            ring: RingProbe::default(),
+            health: Health::default(),
+            suspicions: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) const fn health_score(&self) -> u8 {
+        self.health.score()
+    }
+
+    pub(crate) fn next_wake(&self) -> Option<Instant> {
+        let times = [self.timers.next(), self.swim.pace.next(), self.ring.next()];
+        times.into_iter().flatten().min()
+    }
+
+    pub(crate) fn receive(&mut self, payload: &[u8]) -> Result<(), foca::Error> {
+        if let Some(header) = adapter::take_header(&mut &*payload) {
+            self.ring.received_from(header.src.node_id);
+        }
+        self.swim.receive(payload)
+    }
+
+    /// Runs the timers that are due.
+    pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) {
+        while let Some((at, due)) = self.timers.pop(now) {
+            let delay = now.saturating_duration_since(at);
+            self.health.note_delay(delay);
+            match due {
+                Due::Suspicion(suspect) => calls.extend(self.pursue(now, delay, suspect)),
+                Due::Timer(timer) => self.swim.run_timer(timer),
+            }
+        }
+        if let Some(member) = self.ring.take_retry(now) {
+            self.swim.ping(member, None);
+        }
+    }
+
+    /// Once a second: suspects the member that did not answer the ring probe, and starts the next.
+    pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
+        self.health.tick();
+        let silent = std::mem::take(&mut self.ring).awaited();
+        if !is_probing {
+            return;
+        }
+        if let Some(member) = silent.and_then(|silent| self.swim.member(silent.node_id)) {
+            let suspect = Member::new(*member.id(), member.incarnation(), State::Suspect);
+            self.feed(vec![suspect.clone()]);
+            self.raise(now, suspect);
+        }
+        self.ring = RingProbe::start(&self.table.lock().list, now + self.tuning.probe_period / 2);
+        if let Some(member) = self.ring.awaited() {
+            self.swim.ping(member, None);
+        }
+    }
+
+    /// Passes updates to foca. Returns whether there was anything to do.
+    pub(crate) fn feed(&mut self, updates: Vec<Member<Identity>>) -> bool {
+        // After a rejoin, foca resumes probing at the next call, even with no updates.
+        if let Some(own) = self.swim.output.rejoined.take() {
+            self.suspicions.clear();
+            self.table
+                .lock()
+                .observe_own(own.life.renewal, State::Alive);
+        } else if updates.is_empty() {
+            return false;
+        }
+        self.swim.apply(updates);
+        true
+    }
+
+    /// Ends a step: gossips if a round is due, sets foca's timers, and returns the payloads to send.
+    pub(crate) fn flush(&mut self, now: Instant, is_urgent: bool) -> Vec<(SocketAddr, Vec<u8>)> {
+        if is_urgent {
+            self.swim.pace.hurry();
+        }
+        self.swim.gossip_if_due(now);
+        for (after, timer) in std::mem::take(&mut self.swim.output.timers) {
+            match timer {
+                // A `Suspicion` takes the place of foca's fixed timeout.
+                Timer::ChangeSuspectToDown {
+                    member_id,
+                    incarnation,
+                    ..
+                } => self.raise(now, Member::new(member_id, incarnation, State::Suspect)),
+                timer => self.timers.set(now + after, Due::Timer(timer)),
+            }
+        }
+        std::mem::take(&mut self.swim.output.payloads)
+    }
+
+    /// Takes the result of a suspect's check. Returns whether the suspicion was still open.
+    pub(crate) fn checked(&mut self, now: Instant, suspect: &Identity, check: Check) -> bool {
+        let open = self.suspicions.get_mut(&suspect.node_id);
+        let Some(suspicion) = open.filter(|it| it.member.id() == suspect) else {
+            return false;
+        };
+        if check == Check::Answered {
+            self.suspicions.remove(&suspect.node_id);
+        } else if suspicion.check_failed(now, check, &self.tuning) {
+            self.declare_failed(suspect.node_id);
+        }
+        true
+    }
+
+    fn raise(&mut self, now: Instant, suspect: Member<Identity>) {
+        let identity = *suspect.id();
+        let open = self.suspicions.get(&identity.node_id);
+        if self.swim.phase() == Phase::Member && open.is_none_or(|it| it.member != suspect) {
+            let suspicion = Suspicion::new(now, suspect, self.suspicion_timeout());
+            self.suspicions.insert(identity.node_id, suspicion);
+            self.timers.set(now, Due::Suspicion(identity));
+            self.swim.pace.hurry();
+        }
+    }
+
+    /// Ends a suspicion that is refuted or confirmed. Otherwise pings the suspect, and returns the
+    /// next check if it is due.
+    fn pursue(&mut self, now: Instant, delay: Duration, suspect: Identity) -> Option<Call> {
+        let (current, timeout) = (self.swim.member(suspect.node_id), self.suspicion_timeout());
+        let open = self.suspicions.get_mut(&suspect.node_id);
+        let suspicion = open.filter(|it| *it.member.id() == suspect)?;
+        if current.as_ref() != Some(&suspicion.member) || self.swim.phase() != Phase::Member {
+            self.suspicions.remove(&suspect.node_id);
+            return None;
+        }
+        if delay > LATE {
+            suspicion.restart(now, timeout);
+        }
+        if suspicion.is_confirmed(now) {
+            self.declare_failed(suspect.node_id);
+            return None;
+        }
+        let is_due = suspicion.take_check(now, &self.tuning);
+        self.swim.ping(suspect, current.as_ref());
+        self.timers.set(now + PING_EVERY, Due::Suspicion(suspect));
+        is_due.then_some(Call::CheckSuspect(suspect))
+    }
+
+    /// Declares a suspect down, unless it has refuted the suspicion in the meantime.
+    fn declare_failed(&mut self, node_id: NodeId) {
+        if let Some(Suspicion { member, .. }) = self.suspicions.remove(&node_id)
+            && self.swim.member(node_id).as_ref() == Some(&member)
+        {
+            let down = Member::new(*member.id(), member.incarnation(), State::Down);
+            self.feed(vec![down]);
+        }
+    }
+
+    fn suspicion_timeout(&self) -> Duration {
+        let slowness = u32::from(self.health.score()) + 1;
+        adapter::suspicion(&self.tuning, self.swim.size()).saturating_mul(slowness)
+    }
+}
+
+#[cfg(test)]
+impl Detector {
+    pub(crate) fn has_suspicions(&self) -> bool {
+        !self.suspicions.is_empty()
+    }
+}

@@ -1,0 +1,54 @@
+//! The ring probe: every second, each agent pings the next member in the order of node ids.
+//!
+//! Random probes alone sometimes miss a member of a large cluster for several seconds. With the
+//! ring, every member is probed every second.
+
+use tokio::time::Instant;
+
+use crate::gossip::identity::Identity;
+use crate::gossip::table::List;
+use crate::types::NodeId;
+
+/// With fewer other members than this, random probes reach each of them often enough.
+const OTHERS_MIN: usize = 3;
+
+/// The ping that has not been answered yet, if any.
+#[derive(Debug, Default)]
+pub(super) struct RingProbe {
+    awaited: Option<Identity>,
+    retry: Option<Instant>,
+}
+
+impl RingProbe {
+    /// A probe of this agent's successor, which is pinged once more at `retry`.
+    pub(super) fn start(list: &List, retry: Instant) -> Self {
+        let own = list.own().node_id;
+        let after = list.alive_others().filter(|it| it.says.node_id > own);
+        let is_large = list.alive_others().nth(OTHERS_MIN - 1).is_some();
+        let next = after.chain(list.alive_others()).next().filter(|_| is_large);
+        next.map_or_else(Self::default, |next| Self {
+            awaited: Some(next.identity()),
+            retry: Some(retry),
+        })
+    }
+
+    pub(super) const fn awaited(&self) -> Option<Identity> {
+        self.awaited
+    }
+
+    pub(super) const fn next(&self) -> Option<Instant> {
+        self.retry
+    }
+
+    /// Any datagram of the probed member counts as its answer.
+    pub(super) fn received_from(&mut self, sender: NodeId) {
+        if self.awaited.is_some_and(|it| it.node_id == sender) {
+            *self = Self::default();
+        }
+    }
+
+    /// The member to ping again, if that is due.
+    pub(super) fn take_retry(&mut self, now: Instant) -> Option<Identity> {
+        self.retry.take_if(|at| now >= *at).and(self.awaited)
+    }
+}

@@ -1,0 +1,168 @@
+//! Suspicion: the time between an unanswered probe and the verdict that a member has failed.
+//!
+//! The suspect gets pings that name the suspicion, so that it refutes it if one arrives. It is also
+//! checked over TCP, because lost datagrams are not a failure. The result of that check decides how
+//! long the suspicion lasts.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::health::LATE;
+use crate::gossip::call::Partner;
+use crate::gossip::config::Tuning;
+use crate::gossip::error::GossipError;
+use crate::gossip::identity::Identity;
+
+/// How often a suspect is pinged: ten times in 2 s. With a quarter of all datagrams lost, all ten
+/// round trips fail once in 4,000 times.
+pub(super) const PING_EVERY: Duration = Duration::from_millis(200);
+
+/// The time from a refused connection to the verdict. A live member whose TCP port is blocked gets
+/// two pings in that time.
+const REFUSED_FOR: Duration = Duration::from_millis(400);
+
+/// The result of checking a suspect over TCP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Check {
+    /// The suspect answered.
+    Answered,
+    /// The port is closed, or another agent has it.
+    Gone,
+    /// The connection was accepted but not answered, as by a paused process.
+    Silent,
+    /// The host did not answer.
+    Unreachable,
+}
+
+impl Check {
+    /// Classifies the result of a push/pull with the suspect.
+    pub(crate) fn of(suspect: &Identity, ended: &Result<Partner, GossipError>) -> Self {
+        match ended {
+            Ok(Partner::Other(node_id)) if *node_id == suspect.node_id => Self::Answered,
+            Err(GossipError::Connect { source, .. }) => match source.kind() {
+                ErrorKind::ConnectionRefused => Self::Gone,
+                ErrorKind::HostUnreachable
+                | ErrorKind::NetworkUnreachable
+                | ErrorKind::NetworkDown
+                | ErrorKind::TimedOut
+                | ErrorKind::ConnectionReset
+                | ErrorKind::ConnectionAborted => Self::Unreachable,
+                // A local error, such as too many open files: the suspect gets the longest time.
+                _ => Self::Silent,
+            },
+            Err(error) if error.is_unanswered() => Self::Unreachable,
+            Err(
+                GossipError::LeavingThere { .. }
+                | GossipError::Early { .. }
+                | GossipError::Stream { .. }
+                | GossipError::Timeout { .. },
+            ) => Self::Silent,
+            Ok(_) | Err(_) => Self::Gone,
+        }
+    }
+}
+
+/// A suspicion that this agent raised itself.
+#[derive(Debug)]
+pub(super) struct Suspicion {
+    /// The suspect, with the incarnation that is suspected.
+    pub(super) member: foca::Member<Identity>,
+    raised: Instant,
+    /// From then on, a failed check is the verdict.
+    deadline: Instant,
+    is_refused: bool,
+    last_check: Instant,
+    /// `None` while a check is running.
+    next_check: Option<Instant>,
+}
+
+impl Suspicion {
+    pub(super) fn new(now: Instant, member: foca::Member<Identity>, timeout: Duration) -> Self {
+        Self {
+            member,
+            raised: now,
+            deadline: now + timeout,
+            is_refused: false,
+            last_check: now,
+            next_check: Some(now),
+        }
+    }
+
+    /// Starts over after this agent was paused: a refutation may be waiting in its socket.
+    pub(super) fn restart(&mut self, now: Instant, timeout: Duration) {
+        (self.deadline, self.is_refused, self.next_check) = (now + timeout, false, Some(now));
+    }
+
+    /// Whether a connection was refused and the time for a refutation is over.
+    pub(super) fn is_confirmed(&self, now: Instant) -> bool {
+        self.is_refused && now >= self.deadline
+    }
+
+    /// Whether to start a check now. A check whose result never came is repeated.
+    pub(super) fn take_check(&mut self, now: Instant, tuning: &Tuning) -> bool {
+        let is_lost = now > self.last_check + tuning.confirmation.saturating_mul(3);
+        let is_due = self.next_check.map_or(is_lost, |at| now >= at);
+        if is_due {
+            (self.last_check, self.next_check) = (now, None);
+        }
+        is_due
+    }
+
+    /// Records a check that the suspect did not answer. Returns whether the suspect has failed.
+    pub(super) fn check_failed(&mut self, now: Instant, check: Check, tuning: &Tuning) -> bool {
+        if check == Check::Gone {
+            (self.is_refused, self.deadline, self.last_check) = (true, now + REFUSED_FOR, now);
+            return false;
+        }
+        if check == Check::Silent {
+            (self.is_refused, self.deadline) = (false, self.raised + tuning.hung);
+        }
+        let last_chance = self.deadline.checked_sub(tuning.confirmation);
+        self.next_check = last_chance.max(Some(now));
+        let was_paused = now > self.last_check + tuning.confirmation.saturating_add(LATE);
+        now >= self.deadline && !was_paused
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::gossip::error::Step;
+    use crate::gossip::testing::says;
+    use crate::types::NodeId;
+
+    fn connect(kind: ErrorKind) -> GossipError {
+        GossipError::Connect {
+            addr: SocketAddr::from(([127, 0, 0, 1], 1)),
+            source: io::Error::from(kind),
+        }
+    }
+
+    #[test]
+    fn only_what_the_suspect_or_its_host_does_counts_against_it() {
+        let suspect = Identity::of(&says("s1", 1), 0);
+        let addr = suspect.addr;
+        let late = |step: Step| Err(step.timed_out(addr));
+        let rows = [
+            (Ok(Partner::Other(suspect.node_id)), Check::Answered),
+            (Ok(Partner::Other(NodeId::new(9))), Check::Gone),
+            (Ok(Partner::Own), Check::Gone),
+            (Err(connect(ErrorKind::ConnectionRefused)), Check::Gone),
+            (Err(connect(ErrorKind::HostUnreachable)), Check::Unreachable),
+            (late(Step::Connect), Check::Unreachable),
+            (late(Step::Read), Check::Silent),
+            (Err(GossipError::LeavingThere { addr }), Check::Silent),
+            (Err(GossipError::Early { addr }), Check::Silent),
+            // Too many open files here.
+            (Err(connect(ErrorKind::Other)), Check::Silent),
+        ];
+        for (ended, expected) in rows {
+            assert_eq!(Check::of(&suspect, &ended), expected, "{ended:?}");
+        }
+    }
+}

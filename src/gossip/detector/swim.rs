@@ -1,0 +1,213 @@
+//! The SWIM protocol, run by foca: membership updates and news go in, payloads and timers come out.
+
+use foca::{Header, Identity as _, Member, State, Timer};
+use rand::rngs::StdRng;
+use tokio::time::Instant;
+use tracing::debug;
+
+use super::adapter::{self, Foca, Output};
+use super::pace::Pace;
+use crate::gossip::config::Tuning;
+use crate::gossip::identity::Identity;
+use crate::gossip::table::SharedTable;
+use crate::gossip::wire::{Intent, IntentKind, News, encode_news};
+use crate::types::{Announcement, NodeId};
+
+/// How far this agent is in leaving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Member,
+    /// It has announced that it leaves.
+    Leaving,
+    /// It has left, and ignores all messages.
+    Left,
+}
+
+/// foca, kept in step with the table.
+pub(crate) struct Swim {
+    foca: Foca,
+    pub(super) output: Output,
+    pub(super) pace: Pace,
+    table: SharedTable,
+    tuning: Tuning,
+    phase: Phase,
+    /// The cluster size that foca is configured for.
+    configured_for: usize,
+}
+
+impl Swim {
+    pub(super) fn new(now: Instant, table: SharedTable, tuning: Tuning, rng: StdRng) -> Self {
+        let identity = Identity::of(table.lock().list.own(), 0);
+        Self {
+            foca: adapter::new(identity, &tuning, rng, &table),
+            output: Output::default(),
+            pace: Pace::new(now),
+            table,
+            tuning,
+            phase: Phase::Member,
+            configured_for: 1,
+        }
+    }
+
+    pub(super) fn receive(&mut self, payload: &[u8]) -> Result<(), foca::Error> {
+        self.foca.handle_data(payload, &mut self.output)
+    }
+
+    pub(super) fn run_timer(&mut self, timer: Timer<Identity>) {
+        if self.phase != Phase::Left {
+            log(self.foca.handle_timer(timer, &mut self.output));
+        }
+    }
+
+    pub(super) fn apply(&mut self, updates: Vec<Member<Identity>>) {
+        let updates = updates.into_iter();
+        log(self.foca.apply_many(updates, true, &mut self.output));
+    }
+
+    pub(super) fn gossip_if_due(&mut self, now: Instant) {
+        if self.backlog() > 0 && self.size() > 1 && self.pace.take_round(now) {
+            self.gossip();
+        }
+        self.pace.plan(self.backlog() > 0 && self.size() > 1);
+    }
+
+    pub(crate) const fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// The number of live members, including this agent.
+    pub(crate) fn size(&self) -> usize {
+        self.foca.num_members().saturating_add(1)
+    }
+
+    /// The number of updates and news that are still being retransmitted.
+    pub(crate) fn backlog(&self) -> usize {
+        self.foca.updates_backlog() + self.foca.custom_broadcast_backlog()
+    }
+
+    /// Contacts a failed member. If it is alive, it learns that it was declared down, and rejoins.
+    pub(crate) fn reconnect(&mut self, member: Identity) {
+        log(self.foca.announce(member, &mut self.output));
+    }
+
+    /// Rejoins with a renewed identity, to which earlier intents do not apply.
+    pub(crate) fn rejoin(&mut self) {
+        if let Some(identity) = self.foca.identity().renew() {
+            self.output.rejoined = Some(identity);
+            log(self.foca.change_identity(identity, &mut self.output));
+        }
+    }
+
+    /// Copies foca's findings to the table, and adapts foca when the size has changed by a fifth.
+    pub(crate) fn update_table(&mut self) {
+        if !std::mem::take(&mut self.output.changed) {
+            return;
+        }
+        let size = self.size();
+        if size.abs_diff(self.configured_for).saturating_mul(5) >= self.configured_for {
+            self.configured_for = size;
+            log(self.foca.set_config(adapter::config(&self.tuning, size)));
+        }
+        self.copy_states();
+    }
+
+    /// Copies all states to the table, including suspicions, of which foca gives no notification.
+    pub(crate) fn copy_states(&self) {
+        let mut table = self.table.lock();
+        for member in self.foca.iter_membership_state() {
+            table.observe(member.id(), member.incarnation(), member.state());
+        }
+    }
+
+    /// Queues news for all members.
+    pub(crate) fn broadcast(&mut self, news: &News) {
+        if let Some(bytes) = encode_news(news) {
+            log(self.foca.add_broadcast(&bytes).map(drop));
+            self.pace.hurry();
+        }
+    }
+
+    /// Broadcasts the entry of a member. Receivers take an announcement as a sign of life, so it is
+    /// left out for a member that is down: it would revive the member where it was removed.
+    pub(crate) fn pass_on(&mut self, node_id: NodeId) {
+        let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
+            return;
+        };
+        if !entry.is_down() {
+            let (says, renewal) = (Announcement::clone(&entry.says), entry.renewal);
+            self.broadcast(&News::Says { says, renewal });
+        }
+        if let Some(intent) = entry.intent {
+            self.broadcast(&News::Intent(intent));
+        }
+    }
+
+    /// Sends the queued news to a few random members.
+    pub(crate) fn gossip(&mut self) {
+        log(self.foca.gossip(&mut self.output));
+    }
+
+    /// Announces that this agent leaves.
+    pub(crate) fn begin_leave(&mut self) {
+        let intent = Intent::about(*self.foca.identity(), IntentKind::Leave);
+        self.table
+            .lock()
+            .update_own(|own| own.intent = Some(intent));
+        self.broadcast(&News::Intent(intent));
+        self.phase = Phase::Leaving;
+    }
+
+    /// Declares this agent down. The same datagrams repeat the intent, so that no member takes the
+    /// leave for a failure.
+    pub(crate) fn finish_leave(&mut self) {
+        self.begin_leave();
+        log(self.foca.leave_cluster(&mut self.output));
+        self.gossip();
+        let renewal = self.foca.identity().life.renewal;
+        self.table.lock().observe_own(renewal, State::Down);
+        self.phase = Phase::Left;
+    }
+
+    /// foca's view of a member that is not down.
+    pub(super) fn member(&self, node_id: NodeId) -> Option<Member<Identity>> {
+        let mut members = self.foca.iter_members();
+        members.find(|it| it.id().node_id == node_id).cloned()
+    }
+
+    /// Sends a ping outside foca's probe cycle, with the number 0.
+    pub(super) fn ping(&mut self, dst: Identity, update: Option<&Member<Identity>>) {
+        let (src, table) = (*self.foca.identity(), self.table.lock());
+        let header = Header {
+            src,
+            src_incarnation: table.list.get(src.node_id).map_or(0, |own| own.incarnation),
+            dst,
+            message: foca::Message::Ping(0),
+        };
+        let payload = adapter::encode_ping(&header, update);
+        self.output.payloads.extend(Some(dst.addr).zip(payload));
+    }
+}
+
+/// foca's errors leave it usable, and the protocol repeats what was lost.
+fn log(result: Result<(), foca::Error>) {
+    if let Err(error) = result {
+        debug!(%error, "failure detector reported an error");
+    }
+}
+
+impl std::fmt::Debug for Swim {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Swim").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+impl Swim {
+    pub(crate) const fn foca(&self) -> &Foca {
+        &self.foca
+    }
+
+    pub(crate) const fn configured_for(&self) -> usize {
+        self.configured_for
+    }
+}

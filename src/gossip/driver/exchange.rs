@@ -1,0 +1,152 @@
+//! The calling side of a TCP exchange: one request and one answer.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::io::BufWriter;
+use tokio::time::{Instant, timeout_at};
+use tracing::debug;
+
+use super::Driver;
+use crate::gossip::call::Partner;
+use crate::gossip::error::{GossipError, Step};
+use crate::gossip::key::Fingerprint;
+use crate::gossip::machine::Machine;
+use crate::gossip::wire::{
+    Encryption, Header, Malformed, Message, Mismatch, Side, StreamError, read_body, read_header,
+    write_message,
+};
+use crate::host::Stream;
+use crate::types::NodeId;
+
+/// A push/pull with an address that a join source or an operator named. It is never deferred here.
+pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
+    let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
+    finish(driver, addr, |machine, now| {
+        machine.push_pull(now, |it| it.take_answer(addr, answer?))
+    })
+}
+
+/// A push/pull with the agent at an address; if `wanted` is given, only with that member.
+pub(crate) async fn exchange(
+    driver: &Driver,
+    addr: SocketAddr,
+    wanted: Option<NodeId>,
+    limit: Duration,
+) -> Result<Partner, GossipError> {
+    let answer = request(driver, addr, limit, |it| Some(it.list()?.to(wanted))).await;
+    finish(driver, addr, |machine, now| {
+        machine.push_pull(now, |it| it.take_or_defer(addr, answer?))
+    })
+}
+
+fn finish(
+    driver: &Driver,
+    addr: SocketAddr,
+    take: impl FnOnce(&mut Machine, Instant) -> Result<Partner, GossipError>,
+) -> Result<Partner, GossipError> {
+    driver.step(take).inspect_err(|error| {
+        debug!(%addr, %error, "push/pull failed");
+        driver.step(|machine, _| machine.report.exchange_failed(error));
+    })
+}
+
+/// Sends a request and returns the answer. The request is made after connecting, so that it is fresh.
+pub(super) async fn request(
+    driver: &Driver,
+    addr: SocketAddr,
+    limit: Duration,
+    make: impl FnOnce(&Machine) -> Option<Message>,
+) -> Result<Message, GossipError> {
+    let deadline = Instant::now() + limit;
+    let late = |step: Step| move |_elapsed| step.timed_out(addr);
+    let mut stream = timeout_at(deadline, driver.host.connect(addr))
+        .await
+        .map_err(late(Step::Connect))?
+        .map_err(|source| GossipError::Connect { addr, source })?;
+    let (request, encryption) = driver.step(|it, _| (make(it), it.encryption().clone()));
+    let request = request.ok_or(GossipError::Stopped)?;
+    let writing = write(driver, &mut stream, (&encryption, Side::Caller), &request);
+    let written = timeout_at(deadline, writing)
+        .await
+        .map_err(late(Step::Write))?;
+    // A listener with other keys says so and may close early, so read even after a failed write.
+    let reading = async {
+        let header = read_header(&mut stream).await?;
+        read(
+            driver,
+            (&mut stream, addr),
+            header,
+            (&encryption, Side::Listener),
+        )
+        .await
+    };
+    let answer = timeout_at(deadline, reading).await;
+    match (answer.map_err(late(Step::Read))?, written) {
+        (Ok((answer, _)), _) => Ok(answer),
+        (Err(error @ StreamError::Rejected(_)), _) | (Err(error), Ok(())) | (_, Err(error)) => {
+            Err(explain(addr, &encryption, error))
+        }
+    }
+}
+
+pub(super) async fn write(
+    driver: &Driver,
+    stream: &mut Stream,
+    (encryption, side): (&Encryption, Side),
+    message: &Message,
+) -> Result<(), StreamError> {
+    let cluster = match message.list() {
+        // The header must agree with the list, even if this agent has entered a cluster since.
+        Some(list) => list.from.says.cluster,
+        None => driver.step(|machine, _| machine.own().cluster),
+    };
+    let frame = (encryption.key(), cluster);
+    write_message(&mut BufWriter::new(stream), frame, side, &message.encode()).await
+}
+
+/// Reads a message. Also returns the key that decrypted it, if that is not the primary key.
+pub(super) async fn read(
+    driver: &Driver,
+    (stream, addr): (&mut Stream, SocketAddr),
+    header: Header,
+    (encryption, side): (&Encryption, Side),
+) -> Result<(Message, Option<Fingerprint>), StreamError> {
+    let body = read_body(stream, header, encryption.keys(), side).await?;
+    let message = Message::parse(&body.text).map_err(StreamError::Malformed)?;
+    let sender = message.list().map(|list| &list.from.says);
+    if let Some(key) = body.by {
+        let from = sender.map_or(addr, |says| says.gossip_addr);
+        driver.step(|machine, now| machine.report.key_used(now, from, key));
+    }
+    if sender.is_some_and(|says| says.cluster != header.cluster) {
+        return Err(malformed("stream of two clusters"));
+    }
+    Ok((message, body.by))
+}
+
+pub(super) const fn malformed(what: &'static str) -> StreamError {
+    StreamError::Malformed(Malformed { what })
+}
+
+/// What a failed stream means for the caller.
+fn explain(addr: SocketAddr, encryption: &Encryption, error: StreamError) -> GossipError {
+    use StreamError::{Rejected, Unreadable};
+    match (error, encryption.key()) {
+        (StreamError::Io { operation, source }, _) => GossipError::Stream {
+            addr,
+            operation,
+            source,
+        },
+        (StreamError::Malformed(Malformed { what }), _) => GossipError::Malformed { addr, what },
+        (StreamError::Randomness, _) => GossipError::Randomness { addr },
+        (Rejected(Mismatch::WrongKey) | Unreadable(Mismatch::WrongKey), Some(key)) => {
+            let mine = key.fingerprint();
+            GossipError::KeyMismatch { addr, mine }
+        }
+        (Rejected(Mismatch::NoKey) | Unreadable(Mismatch::Unencrypted), _) => {
+            GossipError::KeyAbsentThere { addr }
+        }
+        (Rejected(_) | Unreadable(_), _) => GossipError::KeyMissing { addr },
+    }
+}

@@ -1,0 +1,116 @@
+//! The listening side of a TCP exchange.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt;
+use tokio::time::timeout;
+use tracing::debug;
+
+use super::Driver;
+use super::exchange::{exchange, malformed, read, write};
+use super::slots::Slot;
+use crate::gossip::call::Partner;
+use crate::gossip::error::GossipError;
+use crate::gossip::wire::{
+    Header, Message, Mismatch, Side, StreamError, read_header, write_mismatch,
+};
+use crate::host::Stream;
+use crate::types::Announcement;
+
+/// How long a caller may take to send its header.
+const HEADER_DEADLINE: Duration = Duration::from_secs(2);
+
+/// How long the rest of the exchange may take (memberlist's `TCPTimeout`).
+const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
+
+/// The limits for reading on after a key mismatch. Closing a connection with unread bytes would
+/// reset it, and the caller would not learn the reason.
+const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
+const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
+
+/// Answers one accepted connection.
+pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: SocketAddr, slot: Slot) {
+    let serving = async {
+        let header = timeout(HEADER_DEADLINE, read_header(&mut stream)).await;
+        let header = header.map_err(|_elapsed| malformed("stream without a header"))??;
+        let _turn = slot.turn().await;
+        let answered = timeout(ANSWER_DEADLINE, answer(driver, &mut stream, addr, header)).await;
+        answered.map_err(|elapsed| StreamError::Io {
+            operation: "answering",
+            source: elapsed.into(),
+        })?
+    };
+    let Err(error) = serving.await else { return };
+    debug!(%addr, %error, "gossip connection not answered");
+    if let StreamError::Malformed(_) = error {
+        driver.step(|machine, _| machine.report.counters.turned_malformed += 1);
+    } else if let StreamError::Unreadable(mismatch) = error {
+        driver.step(|machine, now| machine.key_mismatch(now, addr, mismatch));
+        let cluster = driver.step(|machine, _| machine.own().cluster);
+        let rejecting = async {
+            write_mismatch(&mut stream, cluster, mismatch).await.ok()?;
+            let mut rest = stream.take(DRAIN_BYTES_MAX);
+            tokio::io::copy(&mut rest, &mut tokio::io::sink())
+                .await
+                .ok()
+        };
+        // The mismatch is logged here; whether the caller stays to read it is its own matter.
+        let _drained = timeout(DRAIN_DEADLINE, rejecting).await;
+    }
+}
+
+async fn answer(
+    driver: &Arc<Driver>,
+    stream: &mut Stream,
+    addr: SocketAddr,
+    header: Header,
+) -> Result<(), StreamError> {
+    let (encryption, own) = driver.step(|it, _| (it.encryption().clone(), it.own().node_id));
+    let answer = match read(driver, (stream, addr), header, (&encryption, Side::Caller)).await? {
+        (Message::ListFor(wanted, _), _) if wanted != own => Message::WrongNode,
+        (Message::List(list), Some(_)) if !has_our_key(driver, &list.from.says).await => {
+            return Err(StreamError::Unreadable(Mismatch::WrongKey));
+        }
+        (Message::List(list) | Message::ListFor(_, list), _) => {
+            check_claim(driver, &list.from.says).await;
+            driver.step(|machine, now| machine.answer(now, *list))
+        }
+        _ => return Err(malformed("request")),
+    };
+    write(driver, stream, (&encryption, Side::Listener), &answer).await
+}
+
+/// Calls back a caller that has another primary key. If it lacks this agent's primary key, it would
+/// join, answer no probe and fail, again and again.
+async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
+    let limit = driver.tuning.confirmation;
+    let called = exchange(driver, caller.gossip_addr, Some(caller.node_id), limit).await;
+    !matches!(called, Err(GossipError::KeyMismatch { .. }))
+}
+
+/// If the caller claims the node id of a live member, checks that member's address. A member that
+/// has moved is admitted at once, because nothing listens there. A copy of a data directory is
+/// refused, because the original answers (ADR 11).
+async fn check_claim(driver: &Driver, caller: &Announcement) {
+    let Some(holder) = driver.with_table(|table| table.claimed(caller)) else {
+        return;
+    };
+    let is_gone = match exchange(driver, holder.addr, None, driver.tuning.confirmation).await {
+        Ok(Partner::Other(node_id)) if node_id == holder.node_id => return,
+        Err(GossipError::LeavingThere { .. }) => return,
+        Ok(Partner::Other(_) | Partner::Own) => true,
+        Err(GossipError::Connect { source, .. }) => {
+            source.kind() == io::ErrorKind::ConnectionRefused
+        }
+        Err(_) => false,
+    };
+    debug!(node = %caller.name, addr = %holder.addr, is_gone, "member is not at its old address");
+    if is_gone {
+        driver.with_table(|table| table.mark_down(&holder));
+    } else {
+        driver.with_table(|table| table.suspect(&holder));
+    }
+}

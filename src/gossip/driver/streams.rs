@@ -1,0 +1,91 @@
+//! The tasks that accept and open TCP connections. Each handles a limited number at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::Driver;
+use super::exchange::exchange;
+use super::serve::serve;
+use super::slots::{STREAMS_MAX, Slots};
+use crate::gossip::call::Call;
+use crate::gossip::detector::Check;
+use crate::host::{Listener, Refused};
+
+/// How many calls run at once.
+const CALLS_AT_ONCE: usize = 8;
+
+/// How long to wait when the system has no more descriptors to accept with.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Accepts streams until told to stop.
+pub(crate) async fn run_listener(
+    driver: Arc<Driver>,
+    listener: Box<dyn Listener>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let mut streams = JoinSet::new();
+    let slots = Arc::new(Slots::new());
+    let mut refused = Refused::default();
+    loop {
+        tokio::select! {
+            _ = stop.changed() => return,
+            accepted = listener.accept(), if streams.len() < STREAMS_MAX => match accepted {
+                Ok((stream, addr)) => {
+                    let (driver, slot) = (Arc::clone(&driver), slots.slot());
+                    let number = slot.number();
+                    let served =
+                        streams.spawn(async move { serve(&driver, stream, addr, slot).await });
+                    slots.taken(number, served);
+                }
+                Err(error) => {
+                    if let Some(count) = refused.tell() {
+                        warn!(%error, count, "cannot accept a gossip connection");
+                    }
+                    sleep(PAUSE).await;
+                }
+            },
+            Some(_) = streams.join_next() => {}
+        }
+    }
+}
+
+/// Carries out calls until told to stop.
+pub(crate) async fn run_calls(
+    driver: Arc<Driver>,
+    mut calls: mpsc::Receiver<Call>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let mut running = JoinSet::new();
+    loop {
+        tokio::select! {
+            _ = stop.changed() => return,
+            Some(call) = calls.recv(), if running.len() < CALLS_AT_ONCE => {
+                let driver = Arc::clone(&driver);
+                running.spawn(async move { run(&driver, call).await });
+            }
+            Some(_) = running.join_next() => {}
+        }
+    }
+}
+
+/// Carries out a call. `exchange` counts and logs its errors.
+async fn run(driver: &Driver, call: Call) {
+    let (long, short) = (driver.tuning.join_deadline, driver.tuning.confirmation);
+    match call {
+        Call::Exchange(addr) => drop(exchange(driver, addr, None, long).await),
+        Call::ExchangeWith(addr, id) => drop(exchange(driver, addr, Some(id), long).await),
+        Call::CheckHome(addr, node_id) => {
+            drop(exchange(driver, addr, Some(node_id), short).await);
+            driver.with_table(|table| table.forget_home(node_id));
+        }
+        Call::CheckSuspect(suspect) => {
+            let ended = exchange(driver, suspect.addr, Some(suspect.node_id), short).await;
+            driver.step(|machine, now| machine.checked(now, &suspect, Check::of(&suspect, &ended)));
+        }
+    }
+}

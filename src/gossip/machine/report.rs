@@ -1,0 +1,176 @@
+//! Counts what was refused or has failed, and logs it if an operator can do something about it.
+
+use std::collections::VecDeque;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::{debug, warn};
+
+use crate::gossip::conflict::{Conflict, ConflictKind, Party};
+use crate::gossip::conflict_log::{ConflictLog, SeenConflict};
+use crate::gossip::counters::Counters;
+use crate::gossip::detector::CodecError;
+use crate::gossip::error::GossipError;
+use crate::gossip::key::Fingerprint;
+use crate::gossip::keys::{KeyUse, KeyUses};
+use crate::gossip::table::{List, Table};
+use crate::gossip::wire::Mismatch;
+use crate::host::{LogLimiter, Refusal};
+use crate::types::{NodeId, NodeName, Reason};
+
+/// A warning is logged if a suspect answers this many TCP checks within a minute. With a tenth of
+/// all datagrams lost, a member is suspected about three times a minute.
+const TCP_ONLY_WARNING: usize = 8;
+
+/// How many such answers are remembered.
+const TCP_ONLY_KEPT: usize = 64;
+
+/// Events with equal keys share one log line per minute.
+#[derive(Debug, PartialEq, Eq)]
+enum LogKey {
+    Conflict(ConflictKind, SocketAddr, Option<NodeId>),
+    Key(IpAddr, Mismatch),
+    TcpOnly(NodeId),
+}
+
+/// What gossip reports to the agent and to the log.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    pub(crate) counters: Counters,
+    pub(super) key_uses: KeyUses,
+    pub(super) conflicts: ConflictLog,
+    /// The recent conflicts, if the driver has to publish them.
+    pub(super) unpublished: Option<Arc<[SeenConflict]>>,
+    tcp_only: VecDeque<(NodeId, Instant)>,
+    log: LogLimiter<LogKey>,
+}
+
+impl Report {
+    pub(super) fn conflict(&mut self, now: Instant, conflict: Conflict) {
+        let conflict = self.conflicts.note(conflict, now);
+        let (kind, theirs) = (conflict.kind, &conflict.theirs);
+        let refusal = Refusal {
+            what: "member refused",
+            node: theirs.name.as_ref().map(NodeName::as_str),
+            addr: theirs.addr,
+            reason: kind.code(),
+            error: &conflict,
+        };
+        let key = LogKey::Conflict(kind, theirs.addr, theirs.node_id);
+        refusal.log(&mut self.log, key, now);
+        if let Some(list) = self.conflicts.publish(now) {
+            self.unpublished = Some(Arc::from(list));
+        }
+    }
+
+    /// Reports a message that one of the two sides refused.
+    pub(super) fn refused(&mut self, now: Instant, conflict: &Conflict) {
+        let counters = &mut self.counters;
+        match conflict.kind {
+            ConflictKind::Cluster | ConflictKind::AmbiguousCluster => counters.turned_cluster += 1,
+            ConflictKind::NodeId | ConflictKind::NodeName => counters.turned_duplicate += 1,
+            ConflictKind::Datacenter => {}
+        }
+        self.conflict(now, conflict.clone());
+    }
+
+    /// Reports a datagram of another cluster, and has its sender called to learn its name. A blank
+    /// agent does not call: it would have met two clusters then, and join neither.
+    pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
+        let mut ours = Party::from(&**table.list.own());
+        let is_blank = ours.cluster.is_none();
+        ours.cluster = table.list.cluster();
+        let conflict = Conflict {
+            kind: if is_blank {
+                ConflictKind::AmbiguousCluster
+            } else {
+                ConflictKind::Cluster
+            },
+            ours,
+            theirs: Party::unknown(from),
+            own: true,
+            refused_by: None,
+        };
+        if !is_blank && !self.conflicts.is_named(&conflict) {
+            table.follow_ups.conflicting = Some(from);
+        }
+        self.refused(now, &conflict);
+    }
+
+    /// Counts a push/pull that this agent started and that failed.
+    pub(crate) const fn exchange_failed(&mut self, error: &GossipError) {
+        use GossipError::{KeyAbsentThere, KeyMismatch, KeyMissing};
+        if matches!(
+            error,
+            KeyMismatch { .. } | KeyAbsentThere { .. } | KeyMissing { .. }
+        ) {
+            self.counters.turned_key += 1;
+        }
+        self.counters.exchanges_failed += 1;
+    }
+
+    /// Counts a datagram that the failure detector did not accept.
+    pub(super) fn unread(&mut self, addr: SocketAddr, error: &foca::Error) {
+        if let foca::Error::Decode(inner) = error
+            && let Some(CodecError::UnknownSender) = inner.downcast_ref()
+        {
+            self.counters.turned_stranger += 1;
+        } else {
+            self.counters.turned_malformed += 1;
+        }
+        debug!(%addr, %error, "gossip datagram ignored");
+    }
+
+    /// Reports a message that could not be decrypted, or should have been encrypted.
+    pub(super) fn key_mismatch(
+        &mut self,
+        now: Instant,
+        list: &List,
+        addr: SocketAddr,
+        why: Mismatch,
+    ) {
+        self.counters.turned_key += 1;
+        let refusal = Refusal {
+            what: "gossip encryption key mismatch",
+            node: name_at(list, addr),
+            addr,
+            reason: Reason::KeyMismatch.code(),
+            error: &why,
+        };
+        refusal.log(&mut self.log, LogKey::Key(addr.ip(), why), now);
+    }
+
+    /// Counts a message that was decrypted with a key other than the primary one.
+    pub(crate) fn key_used(&mut self, last: Instant, from: SocketAddr, key: Fingerprint) {
+        let count = self.key_uses.get(&key).map_or(0, |used| used.count) + 1;
+        self.key_uses.insert(key, KeyUse { count, last, from });
+        self.counters.opened_by_accepted_key += 1;
+    }
+
+    /// Counts a suspect that answered over TCP, and warns if that happens often.
+    pub(super) fn answered_tcp_only(&mut self, now: Instant, list: &List, node_id: NodeId) {
+        let recent = &mut self.tcp_only;
+        recent.retain(|(_, at)| now.saturating_duration_since(*at) <= Duration::from_mins(1));
+        recent.push_front((node_id, now));
+        recent.truncate(TCP_ONLY_KEPT);
+        if recent.iter().filter(|(id, _)| *id == node_id).count() >= TCP_ONLY_WARNING
+            && let Some(entry) = list.get(node_id)
+            && self.log.allow(LogKey::TcpOnly(node_id), now).is_some()
+        {
+            let (node, addr) = (&entry.says.name, entry.says.gossip_addr);
+            warn!(%node, %addr, "member answers over TCP but not over UDP; is UDP blocked?");
+        }
+    }
+}
+
+/// The name of the member at an address. A TCP connection comes from a random port, so the IP
+/// address is enough if only one member has it.
+fn name_at(list: &List, addr: SocketAddr) -> Option<&str> {
+    let all = list.visible().map(|entry| &entry.says);
+    let at_ip: Vec<_> = all.filter(|it| it.gossip_addr.ip() == addr.ip()).collect();
+    let mut others = at_ip.iter().filter(|it| it.node_id != list.own().node_id);
+    let found = others.find(|it| it.gossip_addr == addr || at_ip.len() == 1);
+    found.map(|says| says.name.as_str())
+}

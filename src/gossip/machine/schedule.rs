@@ -1,0 +1,144 @@
+//! Periodic work: which member to call for a push/pull, and which failed member to contact.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
+use tokio::time::Instant;
+
+use crate::gossip::call::{Call, FollowUps};
+use crate::gossip::identity::Identity;
+use crate::gossip::table::{Entry, List};
+use crate::types::MemberStatus;
+
+/// The interval of periodic work.
+pub(super) const TICK: Duration = Duration::from_secs(1);
+
+/// For this long a failed member may be contacted at every tick, so that a partition heals within
+/// 10 s of its end.
+const RECENT_FAILURE: Duration = Duration::from_mins(5);
+
+/// After that, it may be contacted once in this many ticks.
+const SLOW_TICKS: u64 = 10;
+
+/// Up to this size, push/pulls have the configured interval; each doubling adds one interval
+/// (memberlist's `pushPullScaleThreshold`).
+const PUSH_PULL_SCALE: usize = 32;
+
+/// The least time between two follow-up calls to one address.
+const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(5);
+
+/// The most follow-up calls in that time.
+const FOLLOW_UPS_MAX: usize = 16;
+
+/// When periodic work is due.
+#[derive(Debug)]
+pub(super) struct Schedule {
+    rng: StdRng,
+    next_tick: Instant,
+    ticks: u64,
+    push_pull: Duration,
+    next_push_pull: Instant,
+    followed_up: Vec<(SocketAddr, Instant)>,
+}
+
+impl Schedule {
+    /// The first push/pull has a random delay, so that agents started together do not stay in step.
+    pub(super) fn new(now: Instant, push_pull: Duration, mut rng: StdRng) -> Self {
+        Self {
+            next_tick: now + TICK,
+            ticks: 0,
+            push_pull,
+            next_push_pull: now + push_pull.mul_f64(rng.random_range(0.5..1.0)),
+            followed_up: Vec::new(),
+            rng,
+        }
+    }
+
+    pub(super) const fn next_tick(&self) -> Instant {
+        self.next_tick
+    }
+
+    pub(super) fn tick(&mut self, now: Instant) {
+        self.next_tick = now + TICK;
+        self.ticks = self.ticks.wrapping_add(1);
+    }
+
+    pub(super) fn random_alive(&mut self, list: &List) -> Option<SocketAddr> {
+        let others = list.alive_others().map(|entry| entry.says.gossip_addr);
+        others.choose(&mut self.rng)
+    }
+
+    /// The failed member to contact at this tick.
+    pub(super) fn random_failed(&mut self, now: Instant, list: &List) -> Option<Identity> {
+        let is_slow_tick = self.ticks.is_multiple_of(SLOW_TICKS);
+        list.iter()
+            .filter(|entry| entry.status() == MemberStatus::Failed)
+            .filter(|entry| is_slow_tick || entry.down_for(now) < RECENT_FAILURE)
+            .map(Entry::identity)
+            .choose(&mut self.rng)
+    }
+
+    /// The push/pull with a random member, if it is due in a cluster of this size.
+    pub(super) fn push_pull(&mut self, now: Instant, list: &List, size: usize) -> Option<Call> {
+        if now < self.next_push_pull {
+            return None;
+        }
+        let doublings = size.div_ceil(PUSH_PULL_SCALE).next_power_of_two().ilog2();
+        let interval = self.push_pull.saturating_mul(doublings + 1);
+        self.next_push_pull = now + interval.mul_f64(self.rng.random_range(0.9..1.1));
+        self.random_alive(list).map(Call::Exchange)
+    }
+
+    /// The calls to the wanted addresses, except those that were called recently.
+    pub(super) fn follow_up(&mut self, now: Instant, wanted: &FollowUps) -> Vec<Call> {
+        let recent = &mut self.followed_up;
+        recent.retain(|(_, at)| now.saturating_duration_since(*at) < FOLLOW_UP_PAUSE);
+        let any = wanted.unknown.into_iter().chain(wanted.conflicting);
+        let named = wanted
+            .same_name
+            .map(|(addr, id)| (addr, Call::ExchangeWith(addr, id)));
+        let mut calls = Vec::new();
+        for (addr, call) in any.map(|addr| (addr, Call::Exchange(addr))).chain(named) {
+            if recent.len() < FOLLOW_UPS_MAX && recent.iter().all(|(it, _)| *it != addr) {
+                recent.push((addr, now));
+                calls.push(call);
+            }
+        }
+        calls
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+
+    /// The seconds at which an unknown sender is called, given datagrams by second and port.
+    fn called(datagrams: impl Iterator<Item = (u64, u16)>) -> Vec<u64> {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(start, TICK, StdRng::seed_from_u64(1));
+        let called = datagrams.filter(|(second, port)| {
+            let unknown = Some(SocketAddr::from(([127, 0, 0, 1], *port)));
+            let wanted = FollowUps {
+                unknown,
+                ..FollowUps::default()
+            };
+            let now = start + Duration::from_secs(*second);
+            !schedule.follow_up(now, &wanted).is_empty()
+        });
+        called.map(|(second, _)| second).collect()
+    }
+
+    #[test]
+    fn calls_to_unknown_senders_are_limited_per_address_and_in_total() {
+        assert_eq!(called((0..12).map(|second| (second, 1))), [0, 5, 10]);
+        assert_eq!(
+            called((0..1_000).map(|port| (0, port))).len(),
+            FOLLOW_UPS_MAX
+        );
+    }
+}

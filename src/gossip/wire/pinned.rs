@@ -1,0 +1,171 @@
+//! The bytes that version 0.1 sends. If a test here fails, clusters of mixed versions break.
+
+use foca::{Codec as _, PostcardCodec, State};
+
+use super::*;
+use crate::gossip::identity::Identity;
+use crate::gossip::testing::says;
+use crate::gossip::{Conflict, ConflictKind, Key, Keys, Party};
+use crate::types::{Announcement, ClusterId, NodeId, RaftId, Role, ServerRole};
+
+const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7 << 64));
+
+fn hex(text: &str) -> Vec<u8> {
+    let digits = text
+        .as_bytes()
+        .chunks(2)
+        .map(|it| str::from_utf8(it).unwrap());
+    digits
+        .map(|it| u8::from_str_radix(it, 16).unwrap())
+        .collect()
+}
+
+#[track_caller]
+fn pinned(bytes: &[u8], expected: &str) {
+    assert_eq!(bytes, hex(expected));
+}
+
+fn server() -> Announcement {
+    let role = Role::Server(ServerRole {
+        raft_id: RaftId::new(5),
+        rpc_addr: "10.0.0.2:8300".parse().unwrap(),
+        expect: Some(3),
+        bootstrap: false,
+    });
+    Announcement {
+        cluster: CLUSTER,
+        role,
+        ..says("s", 2)
+    }
+}
+
+fn intent(kind: IntentKind) -> Intent {
+    let Identity { node_id, life, .. } = Identity::of(&server(), 4);
+    Intent {
+        node_id,
+        life,
+        kind,
+    }
+}
+
+#[test]
+fn news_keep_their_bytes() {
+    let (says, renewal) = (server(), 4);
+    pinned(
+        &encode_news(&News::Says { says, renewal }).unwrap(),
+        "00020173036463316401007f0000010205302e312e30018080808080808080800e0105000a000002\
+         ec4001030004",
+    );
+    let kinds = [IntentKind::Forced, IntentKind::Leave, IntentKind::Prune];
+    let intents = kinds.map(|kind| encode_news(&News::Intent(intent(kind))).unwrap());
+    pinned(&intents.concat(), "010264040001026404010102640402");
+}
+
+#[test]
+fn probes_keep_their_bytes() {
+    let (src, dst) = (Identity::of(&says("c", 1), 3), Identity::of(&server(), 4));
+    let mut bytes = Vec::new();
+    for message in [
+        foca::Message::Ping(9),
+        foca::Message::Ack(9),
+        foca::Message::Gossip,
+    ] {
+        let header = foca::Header {
+            src,
+            src_incarnation: 6,
+            dst,
+            message,
+        };
+        PostcardCodec.encode_header(&header, &mut bytes).unwrap();
+    }
+    let update = foca::Member::new(dst, 8, State::Suspect);
+    PostcardCodec.encode_member(&update, &mut bytes).unwrap();
+    pinned(
+        &bytes,
+        "01007f0000010164030602007f000001026404000901007f0000010164030602007f000001026404\
+         010901007f0000010164030602007f0000010264040802007f0000010264040801",
+    );
+}
+
+#[test]
+fn messages_keep_their_bytes() {
+    let from = Record::alive(says("c", 1), 3);
+    let others = vec![Record {
+        incarnation: 6,
+        state: State::Down,
+        intent: Some(intent(IntentKind::Leave)),
+        down_for_s: 9,
+        ..Record::alive(server(), 4)
+    }];
+    let list = Message::List(Box::new(MemberList { from, others }));
+    let bytes = list.encode();
+    pinned(
+        &bytes,
+        "01010163036463316401007f0000010105302e312e3000000300000000020173036463316401007f\
+         0000010205302e312e30018080808080808080800e0105000a000002ec4001030004060201026404\
+         0109",
+    );
+    let addressed = list.to(Some(NodeId::new(2))).encode();
+    pinned(
+        addressed.strip_suffix(&bytes[1..]).unwrap(),
+        "0500000000000000000000000000000002",
+    );
+    let short = [
+        Message::Own,
+        Message::Leaving,
+        Message::WrongNode,
+        Message::Deferred,
+    ];
+    pinned(&short.map(|it| it.encode()).concat(), "02040607");
+    let conflict = Conflict {
+        kind: ConflictKind::NodeName,
+        ours: Party::from(&server()),
+        theirs: Party::unknown(says("c", 1).gossip_addr),
+        own: true,
+        refused_by: None,
+    };
+    pinned(
+        &Message::Refused(Box::new(conflict)).encode(),
+        "0303007f0000010201020101730103646331018080808080808080800e0164007f00000101000000\
+         000001",
+    );
+}
+
+#[tokio::test]
+async fn frames_keep_their_bytes() {
+    pinned(
+        &Encryption::new(None).wrap(CLUSTER, b"x").unwrap(),
+        "51470100000000000000000778",
+    );
+    let mut out = Vec::new();
+    write_message(&mut out, (None, CLUSTER), Side::Caller, b"x")
+        .await
+        .unwrap();
+    for mismatch in [Mismatch::WrongKey, Mismatch::Unencrypted, Mismatch::NoKey] {
+        write_mismatch(&mut out, None, mismatch).await.unwrap();
+    }
+    pinned(
+        &out,
+        "51470100000000000000000700000000000000008000000178514701020000000000000000000000\
+         00000000005147010300000000000000000000000000000000514701040000000000000000000000\
+         0000000000",
+    );
+}
+
+#[tokio::test]
+async fn what_version_0_1_encrypted_is_decrypted() {
+    let keys = Keys::new(Key::new(&[1; 32]).unwrap(), Vec::new());
+    let encryption = Encryption::new(Some(keys));
+    let datagram = hex(
+        "514701010000000000000007feb2d7a2db0083c16766bc62c72587062ce352c5edcaed2a8222431c\
+         9c",
+    );
+    assert_eq!(encryption.open(CLUSTER, &datagram).unwrap().text, b"x");
+    let stream = &mut &hex(
+        "51470101000000000000000700000000000000008000001d51cbeb019b82e065cfad159c391c5d9d\
+         24d1749fc91b7acf30c8eef7d7",
+    )[..];
+    let header = read_header(stream).await.unwrap();
+    let body = read_body(stream, header, encryption.keys(), Side::Listener).await;
+    assert_eq!(body.unwrap().text, b"x");
+}
