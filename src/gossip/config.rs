@@ -4,9 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::keyring::Keyring;
 use super::keys::Keys;
 use crate::host::Host;
 use crate::types::{Announcement, NodeId};
+
+/// The interval of periodic work.
+pub(super) const TICK: Duration = Duration::from_secs(1);
 
 /// What gossip needs to start.
 #[derive(Debug, Clone)]
@@ -29,6 +33,18 @@ pub struct GossipConfig {
     pub is_reserved: bool,
     /// Intervals and timeouts.
     pub tuning: Tuning,
+}
+
+/// What the agent sets in addition to [`GossipConfig`], whose list of public fields is fixed.
+#[derive(Debug, Default)]
+pub(crate) struct Options {
+    /// `encrypt_verify_incoming = false`.
+    pub(crate) accepts_unencrypted: bool,
+    /// `encrypt_verify_outgoing = false`.
+    pub(crate) sends_unencrypted: bool,
+    pub(crate) disable_coordinates: bool,
+    /// The keyring that chose [`GossipConfig::keys`].
+    pub(crate) keyring: Keyring,
 }
 
 /// The intervals and timeouts of the protocol. The defaults are for a local network.

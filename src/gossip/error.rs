@@ -88,7 +88,9 @@ pub enum GossipError {
         mine: Fingerprint,
     },
     /// The other agent requires encryption, and this one does not encrypt.
-    #[error("{addr} accepts encrypted gossip only; set its key as `encrypt`")]
+    #[error(
+        "{addr} accepts encrypted gossip only; set its key as `encrypt`, and leave `encrypt_verify_outgoing` on"
+    )]
     KeyMissing {
         /// The address.
         addr: SocketAddr,

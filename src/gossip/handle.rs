@@ -14,18 +14,20 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::debug;
 
 use super::call::Partner;
-use super::config::{GossipConfig, Tuning};
+use super::config::{GossipConfig, Options, Tuning};
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
+use super::driver::keyring::{self, MemberKeys};
 use super::driver::{
     CALLS_MAX, Driver, Sockets, bind, exchange, join, run_calls, run_datagrams, run_listener,
 };
 use super::error::GossipError;
-use super::keys::{Keys, ShownKeys};
+use super::keyring::Keyring;
+use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{Machine, Notice};
 use super::wire::{Encryption, is_reachable};
 use crate::host::Host;
-use crate::types::{Announcement, ClusterId, Member, NodeId};
+use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 
 /// How many addresses of one join are tried at once.
 const JOINS_AT_ONCE: usize = 16;
@@ -78,6 +80,10 @@ impl Gossip {
     /// The address cannot be bound, the advertised address is unusable, or the announcement does
     /// not fit a datagram.
     pub fn start(config: GossipConfig) -> Result<Self, GossipError> {
+        Self::start_with(config, Options::default())
+    }
+
+    pub(crate) fn start_with(config: GossipConfig, options: Options) -> Result<Self, GossipError> {
         let sockets = bind(&*config.host, config.bind)?;
         let mut announcement = config.announcement;
         if announcement.gossip_addr.port() == 0 {
@@ -88,17 +94,20 @@ impl Gossip {
             return Err(GossipError::Advertise { addr });
         }
         let random = (rand::make_rng::<StdRng>(), Instant::now());
-        let mut machine = Machine::new(
-            announcement,
-            Encryption::new(config.keys),
-            config.tuning,
-            random,
-        )?;
+        let mut encryption = Encryption::new(config.keys);
+        encryption.verify_incoming = !options.accepts_unencrypted;
+        encryption.verify_outgoing = !options.sends_unencrypted;
+        let mut machine = Machine::new(announcement, encryption, config.tuning, random)?;
+        machine
+            .detector
+            .coordinates
+            .take_if(|_| options.disable_coordinates);
         machine.with_table(Instant::now(), |it| it.claims.remember_homes(&config.homes));
         if config.is_reserved {
-            machine.reserve();
+            machine.admission.reserve();
         }
-        Ok(Self::spawn(machine, config.tuning, config.host, sockets))
+        let state = (machine, options.keyring);
+        Ok(Self::spawn(state, config.tuning, config.host, sockets))
     }
 
     /// Where gossip listens, over UDP and TCP.
@@ -218,6 +227,23 @@ impl Gossip {
         self.driver.step(|machine, _| machine.renew_keys(keys));
     }
 
+    /// Like [`Self::renew_keys`], but also updates the keyring file. May block on the disk.
+    pub(crate) fn configure_keys(&self, keys: Keys) -> Result<(), String> {
+        keyring::configure(&self.driver, keys)
+    }
+
+    /// Reads the keyrings of all live members. A change is applied if it is possible on all of them.
+    /// If a member fails meanwhile, or the call is cancelled, repeating the change completes it.
+    pub async fn keyring(&self, change: Option<KeyChange>) -> Vec<MemberKeys> {
+        keyring::operate(&self.driver, change).await
+    }
+
+    /// This agent's network coordinate; `None` if coordinates are disabled.
+    pub fn coordinate(&self) -> Option<Coordinate> {
+        self.driver
+            .step(|it, _| Some(it.detector.coordinates.as_ref()?.own()))
+    }
+
     /// The fingerprints of the keys, and which of them other members use; `None` without a key.
     pub fn shown_keys(&self) -> Option<ShownKeys> {
         self.driver.step(|machine, _| machine.shown_keys())
@@ -256,7 +282,12 @@ impl Gossip {
         }
     }
 
-    fn spawn(machine: Machine, tuning: Tuning, host: Arc<dyn Host>, sockets: Sockets) -> Self {
+    fn spawn(
+        state: (Machine, Keyring),
+        tuning: Tuning,
+        host: Arc<dyn Host>,
+        sockets: Sockets,
+    ) -> Self {
         let Sockets {
             listener,
             socket,
@@ -264,7 +295,7 @@ impl Gossip {
         } = sockets;
         let (calls, calls_out) = mpsc::channel(CALLS_MAX);
         let reader = Arc::clone(&socket);
-        let driver = Arc::new(Driver::new(machine, tuning, host, socket, calls));
+        let driver = Arc::new(Driver::new(state, tuning, host, socket, calls));
         let (stop, stopped) = watch::channel(false);
         let (ended_in, ended) = watch::channel(false);
         let ended_in = Arc::new(ended_in);
@@ -298,35 +329,4 @@ fn spawn(guard: EndGuard, task: impl Future<Output = ()> + Send + 'static) -> Jo
         let _guard = guard;
         task.await;
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::gossip::testing::says;
-    use crate::host::Real;
-
-    #[tokio::test]
-    async fn gossip_ends_when_its_last_handle_goes() {
-        let bind = SocketAddr::from(([127, 0, 0, 1], 0));
-        let gossip = Gossip::start(GossipConfig {
-            host: Arc::new(Real),
-            bind,
-            announcement: Announcement {
-                gossip_addr: bind,
-                ..says("s1", 1)
-            },
-            keys: None,
-            homes: Vec::new(),
-            is_reserved: false,
-            tuning: Tuning::default(),
-        })
-        .unwrap();
-        let (clone, mut ended) = (gossip.clone(), gossip.tasks.ended.clone());
-        drop(gossip);
-        assert!(!*ended.borrow_and_update());
-        drop(clone);
-        // The last task drops the sender.
-        while ended.changed().await.is_ok() {}
-    }
 }

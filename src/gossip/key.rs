@@ -10,7 +10,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use ring::aead::{AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
+use serde::{Deserialize, Serialize};
 
 /// The bytes that encryption adds: the nonce in front and the tag at the end.
 pub(crate) const OVERHEAD_BYTES: usize = NONCE_LEN + 16;
@@ -22,8 +24,8 @@ const FINGERPRINT_BYTES: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// The key has another length than AES-128 or AES-256 takes.
-    #[error("a gossip key has 16 or 32 bytes, this one {len}")]
+    /// The key does not have one of the lengths of AES.
+    #[error("a gossip key has 16, 24 or 32 bytes, this one {len}")]
     Length {
         /// Length as given, in bytes.
         len: usize,
@@ -31,42 +33,76 @@ pub enum KeyError {
 }
 
 /// A key that all members of a pool share.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(try_from = "Secret", into = "Secret")]
 pub struct Key {
+    secret: Vec<u8>,
     cipher: Arc<LessSafeKey>,
     fingerprint: Fingerprint,
     random: SystemRandom,
 }
 
 /// The first bytes of a key's SHA-256 digest, which identify it in logs without revealing it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Fingerprint([u8; FINGERPRINT_BYTES]);
 
 /// The message was encrypted with another key, or was modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Undecryptable;
 
+/// A key as it is sent to members and stored in the data directory.
+#[derive(Serialize, Deserialize)]
+struct Secret(Vec<u8>);
+
+impl From<Key> for Secret {
+    fn from(key: Key) -> Self {
+        Self(key.secret)
+    }
+}
+
+impl TryFrom<Secret> for Key {
+    type Error = KeyError;
+
+    fn try_from(secret: Secret) -> Result<Self, KeyError> {
+        Self::new(&secret.0)
+    }
+}
+
+impl PartialEq for Key {
+    fn eq(&self, other: &Self) -> bool {
+        self.secret == other.secret
+    }
+}
+
+impl Eq for Key {}
+
 impl Key {
-    /// Takes the bytes of a key: 16 for AES-128, 32 for AES-256.
+    /// Takes the bytes of a key: 16 for AES-128, 24 or 32 for AES-256.
     ///
     /// # Errors
-    /// Any other number of bytes; Consul's 24 (AES-192) among them, which the cryptographic
-    /// library does not have.
+    /// Any other number of bytes.
     pub fn new(bytes: &[u8]) -> Result<Self, KeyError> {
-        let algorithm = match bytes.len() {
-            16 => &AES_128_GCM,
-            32 => &AES_256_GCM,
-            len => return Err(KeyError::Length { len }),
+        let (len, hashed) = (bytes.len(), digest(&SHA256, bytes));
+        let (algorithm, material) = match len {
+            16 => (&AES_128_GCM, bytes),
+            // ring has no AES-192. The hash is as strong as the key, and equal on all members.
+            24 => (&AES_256_GCM, hashed.as_ref()),
+            _ => (&AES_256_GCM, bytes),
         };
-        let key = UnboundKey::new(algorithm, bytes)
-            .map_err(|_unspecified| KeyError::Length { len: bytes.len() })?;
-        let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-        let first = digest.as_ref().first_chunk().copied();
+        let key =
+            UnboundKey::new(algorithm, material).map_err(|_length| KeyError::Length { len })?;
+        let first = digest(&SHA256, material).as_ref().first_chunk().copied();
         Ok(Self {
+            secret: bytes.to_vec(),
             cipher: Arc::new(LessSafeKey::new(key)),
             fingerprint: Fingerprint(first.unwrap_or_default()),
             random: SystemRandom::new(),
         })
+    }
+
+    /// The key itself, for `keyring -list`.
+    pub(crate) fn secret(&self) -> &[u8] {
+        &self.secret
     }
 
     /// The fingerprint, which is safe to log.
@@ -145,10 +181,10 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_sixteen_or_thirty_two_bytes() {
+    fn a_key_has_16_24_or_32_bytes() {
         for len in 0..40 {
             let made = Key::new(&vec![7; len]);
-            assert_eq!(made.is_ok(), len == 16 || len == 32, "{len}");
+            assert_eq!(made.is_ok(), [16, 24, 32].contains(&len), "{len}");
         }
     }
 

@@ -5,17 +5,31 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::key::{Fingerprint, Key, Undecryptable};
 
 /// The primary key of an agent, and the keys that it accepts for decryption.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
     own: Key,
-    accepted: Arc<[Key]>,
+    accepted: Vec<Key>,
+}
+
+/// The most keys beside the primary one, as in `encrypt_accept`.
+const ACCEPTED_MAX: usize = 8;
+
+/// A change to the keyring. Repeating one has no further effect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyChange {
+    /// Accept messages that are encrypted with this key.
+    Install(Key),
+    /// Make this installed key the primary key.
+    Use(Key),
+    /// Stop accepting this key. It must not be the primary key.
+    Remove(Key),
 }
 
 /// A decrypted message.
@@ -52,7 +66,6 @@ pub(crate) type KeyUses = BTreeMap<Fingerprint, KeyUse>;
 impl Keys {
     /// Encrypts with `own`, and decrypts with all keys.
     pub fn new(own: Key, accepted: Vec<Key>) -> Self {
-        let accepted = accepted.into();
         Self { own, accepted }
     }
 
@@ -78,6 +91,33 @@ impl Keys {
         decrypted.ok_or(Undecryptable)
     }
 
+    /// All keys, the primary one first.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Key> {
+        std::iter::once(&self.own).chain(&self.accepted)
+    }
+
+    /// The keys after a change, or why it is not possible.
+    pub(crate) fn changed(&self, change: &KeyChange) -> Result<Self, String> {
+        let (KeyChange::Install(key) | KeyChange::Use(key) | KeyChange::Remove(key)) = change;
+        let mut next = self.clone();
+        let is_primary = *key == self.own;
+        match (change, next.accepted.iter_mut().find(|it| *it == key)) {
+            (KeyChange::Remove(_), _) if is_primary => {
+                return Err("Removing the primary key is not allowed".to_owned());
+            }
+            (KeyChange::Remove(_), _) => next.accepted.retain(|it| it != key),
+            (KeyChange::Use(_), Some(accepted)) => std::mem::swap(accepted, &mut next.own),
+            (_, accepted) if is_primary || accepted.is_some() => {}
+            (KeyChange::Use(_), _) => return Err("Requested key is not in the keyring".to_owned()),
+            (KeyChange::Install(_), _) if self.accepted.len() >= ACCEPTED_MAX => {
+                let max = ACCEPTED_MAX + 1;
+                return Err(format!("a keyring holds at most {max} keys; remove one"));
+            }
+            (KeyChange::Install(_), _) => next.accepted.push(key.clone()),
+        }
+        Ok(next)
+    }
+
     /// Whether this is one of the keys that only decrypt.
     pub(crate) fn accepts(&self, key: Fingerprint) -> bool {
         self.accepted.iter().any(|it| it.fingerprint() == key)
@@ -98,14 +138,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    fn key(byte: u8) -> Key {
-        Key::new(&[byte; 32]).unwrap()
-    }
-
-    fn keys(own: u8, accepted: &[u8]) -> Keys {
-        Keys::new(key(own), accepted.iter().copied().map(key).collect())
-    }
+    use crate::gossip::testing::{key, keys};
 
     /// Encrypts with one set of keys and decrypts with another.
     fn passes(from: &Keys, to: &Keys) -> Option<Decrypted> {
@@ -134,6 +167,27 @@ mod tests {
                 assert_eq!(both, a.abs_diff(b) <= 1, "rounds {a} and {b}");
             }
         }
+    }
+
+    #[test]
+    fn a_change_is_idempotent_and_never_removes_the_primary_key() {
+        use KeyChange::{Install, Remove, Use};
+        for (change, expected) in [
+            (Install(key(1)), Some(keys(1, &[2]))),
+            (Install(key(2)), Some(keys(1, &[2]))),
+            (Install(key(3)), Some(keys(1, &[2, 3]))),
+            (Use(key(1)), Some(keys(1, &[2]))),
+            (Use(key(2)), Some(keys(2, &[1]))),
+            (Use(key(3)), None),
+            (Remove(key(1)), None),
+            (Remove(key(2)), Some(keys(1, &[]))),
+            (Remove(key(3)), Some(keys(1, &[2]))),
+        ] {
+            assert_eq!(keys(1, &[2]).changed(&change).ok(), expected, "{change:?}");
+        }
+        let full = keys(1, &[2, 3, 4, 5, 6, 7, 8]).changed(&Install(key(9)));
+        let error = full.unwrap().changed(&Install(key(10))).unwrap_err();
+        assert!(error.contains("at most 9 keys"), "{error}");
     }
 
     proptest! {

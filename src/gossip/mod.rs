@@ -9,7 +9,8 @@
 //! | `driver` | sockets and tasks on port 8301 |
 //! | `machine` | connects the parts below in atomic steps, without I/O |
 //! | `admission` | merges, defers or refuses what other agents send |
-//! | `detector` | finds failed members (SWIM, with foca), and broadcasts news |
+//! | `detector` | finds failed members (SWIM, with foca), broadcasts news, and measures network coordinates |
+//! | `keyring` | chooses between configured and stored keys |
 //! | `table` | the member list and its rules |
 //! | `wire` | bytes and encryption |
 //!
@@ -28,6 +29,7 @@ mod error;
 mod handle;
 mod identity;
 mod key;
+mod keyring;
 mod keys;
 mod machine;
 mod table;
@@ -38,11 +40,14 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use config::Options;
 pub use config::{GossipConfig, Tuning};
 pub use conflict::{Conflict, ConflictKind, Party, RefusedBy};
 pub use conflict_log::SeenConflict;
 pub use counters::Counters;
+pub use driver::keyring::MemberKeys;
 pub use error::GossipError;
 pub use handle::{Gossip, JoinReport};
 pub use key::{Fingerprint, Key, KeyError};
-pub use keys::{KeyUse, Keys, ShownKeys};
+pub(crate) use keyring::{Keyring, KeyringFile, StoredKeyring};
+pub use keys::{KeyChange, KeyUse, Keys, ShownKeys};

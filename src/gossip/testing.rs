@@ -1,8 +1,9 @@
-//! Members for tests.
+//! Members and keys for tests.
 
 use std::net::SocketAddr;
 
 use super::wire::Record;
+use super::{Key, Keys};
 use crate::types::{Announcement, NodeId, Role};
 
 /// The announcement of a blank client in `dc1`. The number is its node id and its port.
@@ -23,4 +24,14 @@ pub(crate) fn says(name: &str, number: u16) -> Announcement {
 /// The record of that client, alive.
 pub(crate) fn record(name: &str, number: u16) -> Record {
     Record::alive(says(name, number), 0)
+}
+
+/// A key that repeats this byte.
+pub(crate) fn key(byte: u8) -> Key {
+    Key::new(&[byte; 32]).unwrap()
+}
+
+/// A primary key and accepted keys.
+pub(crate) fn keys(own: u8, accepted: &[u8]) -> Keys {
+    Keys::new(key(own), accepted.iter().copied().map(key).collect())
 }

@@ -260,6 +260,16 @@ pub(super) fn items(mut rest: &[u8], own: NodeId) -> impl Iterator<Item = &[u8]>
     std::iter::from_fn(move || take_item(&mut rest).filter(|_| is_valid))
 }
 
+/// Appends an item to a payload of foca's, if there is room.
+pub(super) fn add_item(payload: &mut Vec<u8>, item: &[u8]) {
+    if let Ok(len) = u16::try_from(item.len())
+        && payload.len() + size_of::<u16>() + item.len() <= PAYLOAD_BYTES_MAX
+    {
+        payload.put_u16(len);
+        payload.extend_from_slice(item);
+    }
+}
+
 /// Skips the updates about members, which come before the news.
 fn skip_updates(rest: &mut &[u8]) -> Option<()> {
     let count = rest.try_get_u16().ok()?;

@@ -2,12 +2,14 @@
 //! local health. News is piggybacked on its datagrams.
 
 mod adapter;
+mod coordinates;
 mod health;
 mod pace;
 mod ring;
 mod suspicion;
 mod swim;
 mod timers;
+mod vivaldi;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,13 +19,14 @@ use foca::{Member, State, Timer};
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
+use self::coordinates::Coordinates;
 use self::health::{Health, LATE};
 use self::ring::RingProbe;
 use self::suspicion::{PING_EVERY, Suspicion};
 use self::swim::Swim;
 use self::timers::{Due, Timers};
 use super::call::Call;
-use super::config::Tuning;
+use super::config::{TICK, Tuning};
 use super::identity::Identity;
 use super::table::SharedTable;
 use crate::types::NodeId;
@@ -35,6 +38,8 @@ pub(crate) use swim::Phase;
 #[derive(Debug)]
 pub(crate) struct Detector {
     pub(crate) swim: Swim,
+    /// `None` with `disable_coordinates`.
+    pub(crate) coordinates: Option<Coordinates>,
     table: SharedTable,
     tuning: Tuning,
     timers: Timers,
@@ -45,7 +50,9 @@ pub(crate) struct Detector {
 
 impl Detector {
     pub(crate) fn new(now: Instant, table: SharedTable, tuning: Tuning, rng: StdRng) -> Self {
+        let own = table.lock().list.own().node_id;
         Self {
+            coordinates: Some(Coordinates::new(own)),
             swim: Swim::new(now, table.clone(), tuning, rng),
             table,
             tuning,
@@ -65,18 +72,24 @@ impl Detector {
         times.into_iter().flatten().min()
     }
 
-    pub(crate) fn receive(&mut self, payload: &[u8]) -> Result<(), foca::Error> {
+    pub(crate) fn receive(&mut self, now: Instant, payload: &[u8]) -> Result<(), foca::Error> {
         if let Some(header) = adapter::take_header(&mut &*payload) {
             self.ring.received_from(header.src.node_id);
+            if let Some(coordinates) = &mut self.coordinates {
+                coordinates.received(now, &header, payload);
+            }
         }
         self.swim.receive(payload)
     }
 
-    /// Runs the timers that are due.
-    pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) {
+    /// Runs the timers that are due. Returns whether the tick may be run now, ahead of its time: from
+    /// then on it shares one wake-up per second with the random probe.
+    pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) -> bool {
+        let mut has_probed = false;
         while let Some((at, due)) = self.timers.pop(now) {
             let delay = now.saturating_duration_since(at);
             self.health.note_delay(delay);
+            has_probed |= matches!(due, Due::Timer(Timer::ProbeRandomMember(_)));
             match due {
                 Due::Suspicion(suspect) => calls.extend(self.pursue(now, delay, suspect)),
                 Due::Timer(timer) => self.swim.run_timer(timer),
@@ -85,6 +98,7 @@ impl Detector {
         if let Some(member) = self.ring.take_retry(now) {
             self.swim.ping(member, None);
         }
+        has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
     }
 
     /// Once a second: suspects the member that did not answer the ring probe, and starts the next.
@@ -121,8 +135,12 @@ impl Detector {
     }
 
     /// Ends a step: gossips if a round is due, sets foca's timers, and returns the payloads to send.
-    pub(crate) fn flush(&mut self, now: Instant, is_urgent: bool) -> Vec<(SocketAddr, Vec<u8>)> {
-        if is_urgent {
+    pub(crate) fn flush(
+        &mut self,
+        now: Instant,
+        is_list_changed: bool,
+    ) -> Vec<(SocketAddr, Vec<u8>)> {
+        if is_list_changed {
             self.swim.pace.hurry();
         }
         self.swim.gossip_if_due(now);
@@ -137,7 +155,16 @@ impl Detector {
                 timer => self.timers.set(now + after, Due::Timer(timer)),
             }
         }
-        std::mem::take(&mut self.swim.output.payloads)
+        let mut payloads = std::mem::take(&mut self.swim.output.payloads);
+        if let Some(coordinates) = &mut self.coordinates {
+            for (_, payload) in &mut payloads {
+                coordinates.sending(now, payload);
+            }
+            if is_list_changed {
+                coordinates.retain(&self.table.lock().list);
+            }
+        }
+        payloads
     }
 
     /// Takes the result of a suspect's check. Returns whether the suspicion was still open.

@@ -101,7 +101,10 @@ pub(super) async fn write(
         Some(list) => list.from.says.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };
-    let frame = (encryption.key(), cluster);
+    let frame = match encryption.keys() {
+        Some(keys) if message.is_secret() => (Some(keys.own()), cluster),
+        _ => (encryption.key(), cluster),
+    };
     write_message(&mut BufWriter::new(stream), frame, side, &message.encode()).await
 }
 
@@ -112,8 +115,12 @@ pub(super) async fn read(
     header: Header,
     (encryption, side): (&Encryption, Side),
 ) -> Result<(Message, Option<Fingerprint>), StreamError> {
-    let body = read_body(stream, header, encryption.keys(), side).await?;
+    let keys = encryption.keys_for(header.is_encrypted());
+    let body = read_body(stream, header, keys, side).await?;
     let message = Message::parse(&body.text).map_err(StreamError::Malformed)?;
+    if message.is_secret() && !header.is_encrypted() {
+        return Err(StreamError::Unreadable(Mismatch::Unencrypted));
+    }
     let sender = message.list().map(|list| &list.from.says);
     if let Some(key) = body.by {
         let from = sender.map_or(addr, |says| says.gossip_addr);
@@ -132,7 +139,7 @@ pub(super) const fn malformed(what: &'static str) -> StreamError {
 /// What a failed stream means for the caller.
 fn explain(addr: SocketAddr, encryption: &Encryption, error: StreamError) -> GossipError {
     use StreamError::{Rejected, Unreadable};
-    match (error, encryption.key()) {
+    match (error, encryption.keys()) {
         (StreamError::Io { operation, source }, _) => GossipError::Stream {
             addr,
             operation,
@@ -140,8 +147,8 @@ fn explain(addr: SocketAddr, encryption: &Encryption, error: StreamError) -> Gos
         },
         (StreamError::Malformed(Malformed { what }), _) => GossipError::Malformed { addr, what },
         (StreamError::Randomness, _) => GossipError::Randomness { addr },
-        (Rejected(Mismatch::WrongKey) | Unreadable(Mismatch::WrongKey), Some(key)) => {
-            let mine = key.fingerprint();
+        (Rejected(Mismatch::WrongKey) | Unreadable(Mismatch::WrongKey), Some(keys)) => {
+            let mine = keys.own().fingerprint();
             GossipError::KeyMismatch { addr, mine }
         }
         (Rejected(Mismatch::NoKey) | Unreadable(Mismatch::Unencrypted), _) => {

@@ -6,6 +6,7 @@
 mod bind;
 mod datagrams;
 mod exchange;
+pub(super) mod keyring;
 mod serve;
 mod slots;
 mod streams;
@@ -19,6 +20,7 @@ use tracing::{debug, info};
 use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
+use super::keyring::Keyring;
 use super::machine::{Effects, Machine};
 use super::table::{Table, by_name};
 use crate::host::{Datagrams, Host};
@@ -35,6 +37,8 @@ pub(crate) const CALLS_MAX: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Driver {
     machine: Mutex<Machine>,
+    /// Held while the keys are changed and stored. Locked before `machine`.
+    keyring: Mutex<Keyring>,
     tuning: Tuning,
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
@@ -47,7 +51,7 @@ pub(crate) struct Driver {
 impl Driver {
     /// Connects a machine to the network.
     pub(crate) fn new(
-        mut machine: Machine,
+        (mut machine, keyring): (Machine, Keyring),
         tuning: Tuning,
         host: Arc<dyn Host>,
         socket: Arc<dyn Datagrams>,
@@ -57,6 +61,7 @@ impl Driver {
         let first = machine.take_effects().members;
         Self {
             machine: Mutex::new(machine),
+            keyring: Mutex::new(keyring),
             tuning,
             host,
             socket,

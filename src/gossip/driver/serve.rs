@@ -9,9 +9,9 @@ use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::Driver;
 use super::exchange::{exchange, malformed, read, write};
 use super::slots::Slot;
+use super::{Driver, keyring};
 use crate::gossip::call::Partner;
 use crate::gossip::error::GossipError;
 use crate::gossip::wire::{
@@ -70,7 +70,8 @@ async fn answer(
 ) -> Result<(), StreamError> {
     let (encryption, own) = driver.step(|it, _| (it.encryption().clone(), it.own().node_id));
     let answer = match read(driver, (stream, addr), header, (&encryption, Side::Caller)).await? {
-        (Message::ListFor(wanted, _), _) if wanted != own => Message::WrongNode,
+        (Message::ListFor(id, _) | Message::Keyring(id, _), _) if id != own => Message::WrongNode,
+        (Message::Keyring(_, request), _) => Message::Keys(keyring::answer(driver, request).await),
         (Message::List(list), Some(_)) if !has_our_key(driver, &list.from.says).await => {
             return Err(StreamError::Unreadable(Mismatch::WrongKey));
         }

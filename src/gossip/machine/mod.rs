@@ -66,8 +66,8 @@ pub(crate) struct Effects {
 #[derive(Debug)]
 pub(crate) struct Machine {
     table: SharedTable,
-    admission: Admission,
-    detector: Detector,
+    pub(crate) admission: Admission,
+    pub(crate) detector: Detector,
     schedule: Schedule,
     encryption: Encryption,
     pub(crate) report: Report,
@@ -161,7 +161,7 @@ impl Machine {
                 if let Some(key) = payload.by {
                     this.report.key_used(now, from, key);
                 }
-                this.read_payload(from, &payload.text, is_of_cluster(datagram));
+                this.read_payload(now, from, &payload.text, is_of_cluster(datagram));
             }
             Err(Dropped::Malformed) => this.report.counters.turned_malformed += 1,
             Err(Dropped::Key(mismatch)) => this.key_mismatch(now, from, mismatch),
@@ -171,9 +171,9 @@ impl Machine {
         });
     }
 
-    fn read_payload(&mut self, from: SocketAddr, payload: &[u8], is_of_cluster: bool) {
+    fn read_payload(&mut self, now: Instant, from: SocketAddr, payload: &[u8], has_cluster: bool) {
         let news = read_news(payload, self.own().node_id);
-        if is_of_cluster && self.admission.is_deferring(&self.table.lock().list) {
+        if has_cluster && self.admission.is_deferring(&self.table.lock().list) {
             return news
                 .into_iter()
                 .for_each(|it| self.admission.defer_news(it));
@@ -182,7 +182,7 @@ impl Machine {
         for node_id in changed {
             self.detector.swim.pass_on(node_id);
         }
-        if let Err(error) = self.detector.receive(payload) {
+        if let Err(error) = self.detector.receive(now, payload) {
             self.report.unread(from, &error);
         }
     }
@@ -195,8 +195,8 @@ impl Machine {
     /// Does what is due.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.step(now, |this| {
-            this.detector.wake(now, &mut this.effects.calls);
-            if now >= this.schedule.next_tick() {
+            if this.detector.wake(now, &mut this.effects.calls) || now >= this.schedule.next_tick()
+            {
                 this.tick(now);
             }
         });
@@ -257,11 +257,6 @@ impl Machine {
                 this.report.answered_tcp_only(now, list, suspect.node_id);
             }
         });
-    }
-
-    /// Defers callers that name a cluster, until [`Self::open`].
-    pub(crate) fn reserve(&mut self) {
-        self.admission.reserve();
     }
 
     /// Merges what was deferred, unless the join sources have led to a cluster.

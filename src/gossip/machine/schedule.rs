@@ -9,12 +9,10 @@ use rand::seq::IteratorRandom;
 use tokio::time::Instant;
 
 use crate::gossip::call::{Call, FollowUps};
+use crate::gossip::config::TICK;
 use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
-
-/// The interval of periodic work.
-pub(super) const TICK: Duration = Duration::from_secs(1);
 
 /// For this long a failed member may be contacted at every tick, so that a partition heals within
 /// 10 s of its end.

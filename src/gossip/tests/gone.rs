@@ -186,3 +186,15 @@ async fn an_agent_that_has_the_address_of_a_suspect_now_is_not_drawn_into_its_cl
     assert_eq!(alive(&blank.members()), ["blank"]);
     assert_eq!(alive(&asker.members()), ["s1"]);
 }
+
+#[tokio::test]
+async fn gossip_ends_when_its_last_handle_is_dropped() {
+    let gossip = start(announcement("s1", 1));
+    let (clone, mut members) = (gossip.clone(), gossip.watch());
+    drop(gossip);
+    join(&start(announcement("s2", 2)), &clone).await;
+    drop(clone);
+    // The last task drops the sender.
+    let ended = async { while members.changed().await.is_ok() {} };
+    timeout(DEADLINE, ended).await.unwrap();
+}

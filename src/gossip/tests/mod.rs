@@ -2,6 +2,7 @@
 
 mod garbage;
 mod gone;
+mod keyring;
 mod keys;
 mod meet;
 mod refuse;
@@ -12,8 +13,8 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::testing::says;
-use super::{ConflictKind, Gossip, GossipConfig, Key, Keys, RefusedBy, SeenConflict, Tuning};
+use super::testing::{keys, says};
+use super::{ConflictKind, Gossip, GossipConfig, Keys, RefusedBy, SeenConflict, Tuning};
 use crate::host::Real;
 use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId};
 
@@ -64,12 +65,6 @@ fn encrypted(announcement: Announcement, key: u8) -> Gossip {
         ..config(announcement)
     })
     .unwrap()
-}
-
-/// Keys made of these bytes; the first is the primary one.
-fn keys(own: u8, accepted: &[u8]) -> Keys {
-    let key = |byte: &u8| Key::new(&[*byte; 32]).unwrap();
-    Keys::new(key(&own), accepted.iter().map(key).collect())
 }
 
 fn cluster(n: u128) -> Option<ClusterId> {

@@ -33,12 +33,20 @@ pub(crate) enum Dropped {
 #[derive(Debug, Clone)]
 pub(crate) struct Encryption {
     keys: Option<Keys>,
+    /// With keys, refuse unencrypted messages (`encrypt_verify_incoming`).
+    pub(crate) verify_incoming: bool,
+    /// With keys, encrypt outgoing messages (`encrypt_verify_outgoing`).
+    pub(crate) verify_outgoing: bool,
 }
 
 impl Encryption {
     /// With keys, all messages are encrypted; without, none.
     pub(crate) const fn new(keys: Option<Keys>) -> Self {
-        Self { keys }
+        Self {
+            keys,
+            verify_incoming: true,
+            verify_outgoing: true,
+        }
     }
 
     /// Replaces the keys, if there are any.
@@ -55,12 +63,17 @@ impl Encryption {
 
     /// The key for outgoing messages.
     pub(crate) fn key(&self) -> Option<&Key> {
-        self.keys().map(Keys::own)
+        self.keys().filter(|_| self.verify_outgoing).map(Keys::own)
+    }
+
+    /// The keys for an incoming message; `None` if it is unencrypted and that is allowed.
+    pub(crate) fn keys_for(&self, is_encrypted: bool) -> Option<&Keys> {
+        self.keys().filter(|_| is_encrypted || self.verify_incoming)
     }
 
     /// Frames a payload. Returns `None` if the operating system has no random numbers.
     pub(crate) fn wrap(&self, cluster: Option<ClusterId>, payload: &[u8]) -> Option<Vec<u8>> {
-        let mode = if self.keys.is_some() {
+        let mode = if self.key().is_some() {
             MODE_ENCRYPTED
         } else {
             MODE_PLAIN
@@ -98,7 +111,7 @@ impl Encryption {
         if [a, b] != MAGIC || version != VERSION {
             return Err(Dropped::Malformed);
         }
-        let decrypted = match (mode, &self.keys) {
+        let decrypted = match (mode, self.keys_for(mode == MODE_ENCRYPTED)) {
             (MODE_PLAIN, None) => Decrypted {
                 text: rest.to_vec(),
                 by: None,
@@ -137,14 +150,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::gossip::testing::keys;
 
     fn encryption(byte: Option<u8>) -> Encryption {
         Encryption::new(byte.map(|byte| keys(byte, &[])))
-    }
-
-    fn keys(own: u8, accepted: &[u8]) -> Keys {
-        let key = |byte: &u8| Key::new(&[*byte; 16]).unwrap();
-        Keys::new(key(&own), accepted.iter().map(key).collect())
     }
 
     /// The payload of a datagram, whichever key decrypts it.
@@ -260,6 +269,19 @@ mod tests {
         let datagram = encryption(Some(1)).wrap(None, &payload).unwrap();
         assert_eq!(datagram.len(), DATAGRAM_BYTES_MAX);
         assert_eq!(open(&encryption(Some(1)), None, &datagram), Ok(payload));
+    }
+
+    #[test]
+    fn neighbouring_stages_of_turning_encryption_on_read_each_other() {
+        let stage = |n: u8| Encryption {
+            verify_outgoing: n >= 2,
+            verify_incoming: n >= 3,
+            ..encryption((n >= 1).then_some(1))
+        };
+        let reads = |a, b| open(&stage(a), None, &stage(b).wrap(None, b"x").unwrap()).is_ok();
+        for (a, b) in (0..16).map(|n| (n / 4, n % 4)) {
+            assert_eq!(reads(a, b) && reads(b, a), a.abs_diff(b) <= 1, "{a} {b}");
+        }
     }
 
     proptest! {

@@ -6,10 +6,14 @@ use super::Malformed;
 use super::record::{Record, encode_record, take_record};
 use crate::gossip::conflict::Conflict;
 use crate::gossip::error::GossipError;
+use crate::gossip::keys::{KeyChange, Keys};
 use crate::types::{ClusterId, NodeId};
 
 /// The most records in one list: twenty times the largest cluster that was measured.
 const RECORDS_MAX: usize = 20_000;
+
+/// The largest answer to a keyring operation, in bytes: nine keys, or an error with a file name.
+const KEYS_BYTES_MAX: usize = 8 * 1_024;
 
 const KIND_LIST: u8 = 1;
 const KIND_OWN: u8 = 2;
@@ -18,6 +22,18 @@ const KIND_LEAVING: u8 = 4;
 const KIND_LIST_FOR: u8 = 5;
 const KIND_WRONG_NODE: u8 = 6;
 const KIND_DEFERRED: u8 = 7;
+const KIND_KEYRING: u8 = 8;
+const KIND_KEYS: u8 = 9;
+
+/// The generation of a process and the revision of its keyring. A change names the version that it
+/// applies to, so that a recorded request cannot be replayed.
+pub(crate) type KeyringVersion = (u64, u64);
+
+/// A change to the keyring, or `None` to read it.
+pub(crate) type KeyringRequest = Option<(KeyChange, KeyringVersion)>;
+
+/// The keyring after a request, or why the request failed.
+pub(crate) type KeyringAnswer = Result<(Keys, KeyringVersion), String>;
 
 /// The whole list of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +73,10 @@ pub(crate) enum Message {
     Leaving,
     /// The listener waits for its own join sources first.
     Deferred,
+    /// A keyring operation for this member. Since version 0.2.
+    Keyring(NodeId, KeyringRequest),
+    /// Its answer.
+    Keys(KeyringAnswer),
 }
 
 impl Message {
@@ -66,6 +86,11 @@ impl Message {
             (Self::List(list), Some(node_id)) => Self::ListFor(node_id, list),
             (message, _) => message,
         }
+    }
+
+    /// Whether the message must be encrypted, whatever `encrypt_verify_*` say.
+    pub(crate) const fn is_secret(&self) -> bool {
+        matches!(self, Self::Keyring(..) | Self::Keys(_))
     }
 
     /// The member list, if the message has one.
@@ -102,10 +127,9 @@ impl Message {
             }
             Self::WrongNode => out.push(KIND_WRONG_NODE),
             Self::Own => out.push(KIND_OWN),
-            Self::Refused(conflict) => {
-                out.push(KIND_REFUSED);
-                out.extend(postcard::to_stdvec(conflict).unwrap_or_default());
-            }
+            Self::Refused(conflict) => put(&mut out, KIND_REFUSED, conflict),
+            Self::Keyring(node_id, request) => put(&mut out, KIND_KEYRING, &(node_id, request)),
+            Self::Keys(answer) => put(&mut out, KIND_KEYS, answer),
             Self::Leaving => out.push(KIND_LEAVING),
             Self::Deferred => out.push(KIND_DEFERRED),
         }
@@ -127,12 +151,23 @@ impl Message {
             (KIND_OWN, true) => Ok(Self::Own),
             (KIND_LEAVING, true) => Ok(Self::Leaving),
             (KIND_DEFERRED, true) => Ok(Self::Deferred),
-            (KIND_REFUSED, _) => match postcard::take_from_bytes(body) {
-                Ok((conflict, [])) => Ok(Self::Refused(Box::new(conflict))),
-                Ok(_) | Err(_) => Err(malformed),
-            },
+            (KIND_REFUSED, _) => whole(body).map(Self::Refused),
+            (KIND_KEYRING, _) => whole(body).map(|(id, request)| Self::Keyring(id, request)),
+            (KIND_KEYS, _) if body.len() <= KEYS_BYTES_MAX => whole(body).map(Self::Keys),
             (_, _) => Err(malformed),
         }
+    }
+}
+
+fn put(out: &mut Vec<u8>, kind: u8, body: &impl serde::Serialize) {
+    out.push(kind);
+    out.extend(postcard::to_stdvec(body).unwrap_or_default());
+}
+
+fn whole<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
+    match postcard::take_from_bytes(body) {
+        Ok((value, [])) => Ok(value),
+        Ok(_) | Err(_) => Err(Malformed { what: "message" }),
     }
 }
 
@@ -223,7 +258,7 @@ mod tests {
     proptest! {
         #[test]
         fn random_bytes_never_panic(
-            kind in 0..8_u8,
+            kind in 0..10_u8,
             body in proptest::collection::vec(any::<u8>(), 0..600),
         ) {
             let bytes = [&[kind][..], &body[..]].concat();

@@ -7,13 +7,15 @@ mod datagram;
 mod message;
 #[cfg(test)]
 mod pinned;
+mod position;
 mod record;
 mod stream;
 
 pub(crate) use datagram::{
     DATAGRAM_BYTES_MAX, Dropped, Encryption, PAYLOAD_BYTES_MAX, is_of_cluster,
 };
-pub(crate) use message::{MemberList, Message};
+pub(crate) use message::{KeyringAnswer, KeyringRequest, MemberList, Message};
+pub(crate) use position::Position;
 pub(crate) use record::{
     Intent, IntentKind, News, Record, check_size, encode_news, is_reachable, parse_news,
 };

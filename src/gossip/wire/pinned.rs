@@ -1,11 +1,11 @@
-//! The bytes that version 0.1 sends. If a test here fails, clusters of mixed versions break.
+//! The bytes on the wire. If a test here fails, clusters of mixed versions break.
 
 use foca::{Codec as _, PostcardCodec, State};
 
 use super::*;
 use crate::gossip::identity::Identity;
-use crate::gossip::testing::says;
-use crate::gossip::{Conflict, ConflictKind, Key, Keys, Party};
+use crate::gossip::testing::{key, keys, says};
+use crate::gossip::{Conflict, ConflictKind, KeyChange, Party};
 use crate::types::{Announcement, ClusterId, NodeId, RaftId, Role, ServerRole};
 
 const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7 << 64));
@@ -154,7 +154,7 @@ async fn frames_keep_their_bytes() {
 
 #[tokio::test]
 async fn what_version_0_1_encrypted_is_decrypted() {
-    let keys = Keys::new(Key::new(&[1; 32]).unwrap(), Vec::new());
+    let keys = keys(1, &[]);
     let encryption = Encryption::new(Some(keys));
     let datagram = hex(
         "514701010000000000000007feb2d7a2db0083c16766bc62c72587062ce352c5edcaed2a8222431c\
@@ -168,4 +168,44 @@ async fn what_version_0_1_encrypted_is_decrypted() {
     let header = read_header(stream).await.unwrap();
     let body = read_body(stream, header, encryption.keys(), Side::Listener).await;
     assert_eq!(body.unwrap().text, b"x");
+}
+
+#[test]
+fn keyring_messages_keep_their_bytes() {
+    let (secret, id) = ("01".repeat(32), NodeId::new(2));
+    let head = Message::Keyring(id, None).encode();
+    pinned(&head, "080200");
+    for (n, change) in [KeyChange::Install, KeyChange::Use, KeyChange::Remove]
+        .iter()
+        .enumerate()
+    {
+        let request = Message::Keyring(id, Some((change(key(1)), (5, 6))));
+        pinned(&request.encode(), &format!("0802010{n}20{secret}0506"));
+    }
+    let answer = Message::Keys(Ok((keys(1, &[]), (5, 6))));
+    pinned(&answer.encode(), &format!("090020{secret}000506"));
+    pinned(&Message::Keys(Err("x".to_owned())).encode(), "09010178");
+}
+
+#[test]
+fn a_position_keeps_its_bytes_and_is_not_news() {
+    let position = Position {
+        vec: [0.0; 8],
+        error: 1.0,
+        adjustment: -2.0,
+        height: 0.5,
+    };
+    let (bytes, vec) = (position.encode(), "00".repeat(64));
+    pinned(
+        &bytes,
+        &format!("40{vec}000000000000f03f00000000000000c0000000000000e03f"),
+    );
+    assert_eq!(Position::parse(&bytes), Some(position));
+    assert!(parse_news(&bytes).is_err());
+    for height in [f64::NAN, f64::INFINITY, 1e9, -1.0] {
+        assert_eq!(
+            Position::parse(&Position { height, ..position }.encode()),
+            None
+        );
+    }
 }

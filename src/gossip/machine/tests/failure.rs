@@ -46,7 +46,15 @@ fn a_failed_member_is_forgotten_once_it_was_kept_for_its_time() {
 
 #[test]
 fn a_quiet_cluster_stays_as_it_is_and_costs_little() {
-    let mut world = World::of(5);
+    let mut world = World::new();
+    for number in 1..=5 {
+        world.start(says(&format!("s{number}"), number));
+    }
+    // Probes begin at the join, out of step with the tick.
+    world.pass(Duration::from_millis(300));
+    for number in 2..=5 {
+        world.exchange(addr(number), addr(1)).unwrap();
+    }
     world.pass(Duration::from_secs(10));
     let (datagrams, wakes) = (world.datagrams, world.wakes);
     let minutes = 5;
@@ -62,7 +70,7 @@ fn a_quiet_cluster_stays_as_it_is_and_costs_little() {
         per_second(datagrams)
     );
     assert!(
-        wakes <= seconds * 3 + 50,
+        wakes <= seconds * 2 + 50,
         "{} per agent and second",
         per_second(wakes)
     );

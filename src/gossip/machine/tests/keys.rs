@@ -1,19 +1,12 @@
 //! Key rotation while datagrams are exchanged. Push/pulls are not encrypted in these tests.
 
 use super::*;
-use crate::gossip::key::{Fingerprint, Key};
+use crate::gossip::key::Fingerprint;
 use crate::gossip::keys::{KeyUse, Keys};
+use crate::gossip::testing::{key, keys};
 
 /// Long enough for all agents to exchange datagrams.
 const WHILE: Duration = Duration::from_secs(10);
-
-fn key(byte: u8) -> Key {
-    Key::new(&[byte; 32]).unwrap()
-}
-
-fn keys(own: u8, accepted: &[u8]) -> Keys {
-    Keys::new(key(own), accepted.iter().copied().map(key).collect())
-}
 
 /// Three agents with the key 1.
 fn three() -> World {

@@ -106,7 +106,7 @@ fn reserved() -> World {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     world.start(says("z", 5));
-    world.step(5, |machine, _| machine.reserve());
+    world.step(5, |machine, _| machine.admission.reserve());
     world
 }
 

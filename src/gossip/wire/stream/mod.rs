@@ -96,6 +96,10 @@ impl Header {
         Self { mode, cluster }
     }
 
+    pub(crate) const fn is_encrypted(self) -> bool {
+        self.mode == MODE_ENCRYPTED
+    }
+
     fn encode(self) -> [u8; HEADER_BYTES] {
         let [a, b] = MAGIC;
         let mut bytes = [0; HEADER_BYTES];

@@ -2,6 +2,7 @@
 //! virtual time. Datagrams and the packets of streams are lost alike; a stream sends what was lost
 //! again, as TCP does.
 
+mod coordinates;
 mod quality;
 mod stream;
 
@@ -73,6 +74,8 @@ struct Crowd {
     loss_percent: u32,
     /// Agents up to this number are cut off from the others.
     cut_after: Option<u16>,
+    /// The delay of datagrams between two agents, on top of the random latency.
+    distance: fn(u16, u16) -> Duration,
     changes: Vec<Change>,
 }
 
@@ -92,6 +95,7 @@ impl Crowd {
             rng: StdRng::seed_from_u64(seed),
             loss_percent: 0,
             cut_after: None,
+            distance: |_, _| Duration::ZERO,
             changes: Vec::new(),
         };
         for n in 1..=count {
@@ -189,7 +193,7 @@ impl Crowd {
         if self.is_lost() || self.is_cut(from, to) {
             return;
         }
-        let after = self.latency();
+        let after = self.latency() + (self.distance)(from, to);
         self.schedule(after, Event::Datagram { from, to, bytes });
     }
 

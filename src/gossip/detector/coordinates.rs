@@ -1,0 +1,81 @@
+//! Measures round trips for network coordinates. It times the random probes that are sent anyway,
+//! and adds this agent's position to their acknowledgements.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use foca::{Header, Message};
+use tokio::time::Instant;
+
+use super::adapter;
+use super::vivaldi::Vivaldi;
+use crate::gossip::identity::Identity;
+use crate::gossip::table::List;
+use crate::gossip::wire::Position;
+use crate::types::{Coordinate, NodeId, Real};
+
+/// This agent's coordinate and the measurements behind it.
+#[derive(Debug)]
+pub(crate) struct Coordinates {
+    vivaldi: Vivaldi,
+    /// The target and number of the probe in flight, and when it was sent.
+    probe: Option<((NodeId, u8), Instant)>,
+    /// The last three round trips to each member.
+    recent: BTreeMap<NodeId, [Duration; 3]>,
+}
+
+impl Coordinates {
+    /// The node id seeds the random numbers, so that simulations stay repeatable.
+    pub(super) fn new(own: NodeId) -> Self {
+        let seed = u64::try_from(own.bits() % u128::from(u64::MAX));
+        Self {
+            vivaldi: Vivaldi::new(seed.unwrap_or_default()),
+            probe: None,
+            recent: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn own(&self) -> Coordinate {
+        let own = &self.vivaldi.own;
+        Coordinate {
+            vec: own.vec.map(Real).to_vec(),
+            error: Real(own.error),
+            adjustment: Real(own.adjustment),
+            height: Real(own.height),
+        }
+    }
+
+    /// Looks at an outgoing payload. Pings with the number 0 are not timed: they are repeated, so an
+    /// acknowledgement may belong to any of them.
+    pub(super) fn sending(&mut self, now: Instant, payload: &mut Vec<u8>) {
+        let header = adapter::take_header(&mut payload.as_slice());
+        match header.map(|it| (it.dst.node_id, it.message)) {
+            Some((to, Message::Ping(number @ 1..))) => self.probe = Some(((to, number), now)),
+            Some((_, Message::Ack(1..))) => adapter::add_item(payload, &self.vivaldi.own.encode()),
+            _ => {}
+        }
+    }
+
+    /// Takes a measurement if the payload acknowledges the probe and has a position.
+    pub(super) fn received(&mut self, now: Instant, header: &Header<Identity>, payload: &[u8]) {
+        let from = header.src.node_id;
+        if let Message::Ack(number) = header.message
+            && let Some((_, sent)) = self.probe.take_if(|(it, _)| *it == (from, number))
+            && let mut items = adapter::items(payload, header.dst.node_id)
+            && let Some(position) = items.find_map(Position::parse)
+        {
+            let rtt = now.saturating_duration_since(sent);
+            let recent = self.recent.entry(from).or_insert([rtt; 3]);
+            let [a, b, _] = *recent;
+            *recent = [rtt, a, b];
+            // A busy processor only adds delay, so the shortest time is closest to the network's.
+            self.vivaldi
+                .update(&position, rtt.min(a).min(b).as_secs_f64());
+        }
+    }
+
+    /// Drops the measurements of members that are no longer in the list.
+    pub(super) fn retain(&mut self, list: &List) {
+        self.recent.retain(|id, _| list.get(*id).is_some());
+    }
+}

@@ -1,0 +1,89 @@
+//! Vivaldi (Dabek et al., 2004): each measured round trip moves this agent's position like a spring,
+//! until distances predict round trips. The parameters are Serf's, so that clients of Consul's API
+//! can compute with the result.
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use crate::gossip::wire::Position;
+
+/// The position before any measurement, with the largest error and the smallest height.
+const ORIGIN: Position = Position {
+    vec: [0.0; 8],
+    error: 1.5,
+    adjustment: 0.0,
+    height: 1e-5,
+};
+
+/// The largest share by which one measurement changes the position and the error.
+const GAIN: f64 = 0.25;
+
+/// The share of one measurement in the adjustment, which averages about twenty of them.
+const ADJUSTMENT_GAIN: f64 = 0.1;
+
+/// The pull towards the origin is the square of the distance over this, in seconds. It keeps the
+/// whole cluster from drifting.
+const GRAVITY: f64 = 150.0;
+
+/// Smaller numbers count as zero.
+const EPSILON: f64 = 1e-6;
+
+/// The position of one agent.
+#[derive(Debug)]
+pub(super) struct Vivaldi {
+    pub(super) own: Position,
+    rng: StdRng,
+}
+
+impl Vivaldi {
+    pub(super) fn new(seed: u64) -> Self {
+        let rng = StdRng::seed_from_u64(seed);
+        Self { own: ORIGIN, rng }
+    }
+
+    /// Takes a round trip, in seconds, to a member at this position.
+    pub(super) fn update(&mut self, other: &Position, rtt: f64) {
+        let (own, rtt) = (&mut self.own, rtt.max(EPSILON));
+        let excess = rtt - distance(own, other);
+        // The less certain of the two agents moves further.
+        let weight = GAIN * own.error / (own.error + other.error).max(EPSILON);
+        own.error += weight * (excess.abs() / rtt - own.error);
+        own.error = own.error.clamp(EPSILON, ORIGIN.error);
+
+        let mut away = difference(own, other);
+        if length(&away) < EPSILON {
+            away = away.map(|_| self.rng.random_range(-1.0..1.0));
+        }
+        // The step is divided between the point and the height as the distance is.
+        let heights = own.height + other.height;
+        let step = weight * excess / (length(&away) + heights);
+        let pull = length(&own.vec) / (GRAVITY * GRAVITY);
+        for (x, away) in own.vec.iter_mut().zip(away) {
+            *x += step * away - pull * *x;
+        }
+        own.height = (own.height + step * heights).max(ORIGIN.height);
+
+        // Each of the two agents accounts for half of what the geometry cannot express.
+        let rest = (rtt - distance(own, other)) / 2.0;
+        own.adjustment += ADJUSTMENT_GAIN * (rest - own.adjustment);
+        if !own.is_valid() {
+            *own = ORIGIN;
+        }
+    }
+}
+
+fn distance(a: &Position, b: &Position) -> f64 {
+    length(&difference(a, b)) + a.height + b.height
+}
+
+fn difference(a: &Position, b: &Position) -> [f64; 8] {
+    let mut result = a.vec;
+    for (a, b) in result.iter_mut().zip(b.vec) {
+        *a -= b;
+    }
+    result
+}
+
+fn length(vec: &[f64]) -> f64 {
+    vec.iter().map(|x| x * x).sum::<f64>().sqrt()
+}

@@ -1,0 +1,155 @@
+//! Decides between the two sources of an agent's keys: its configuration and keyring operations.
+//!
+//! The source that was changed last wins (ADR 22). An operation stores the keys together with the
+//! fingerprints of the configured ones, so that a later edit of the configuration is recognised.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use super::key::{Fingerprint, Key};
+use super::keys::Keys;
+
+/// The content of the keyring file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredKeyring {
+    /// The keys of the configuration when this was stored, the primary one first.
+    configured: Vec<Fingerprint>,
+    keys: Keys,
+}
+
+/// Where the keyring survives restarts.
+pub(crate) trait KeyringFile: fmt::Debug + Send {
+    /// Durably replaces the content, or removes the file. Blocks.
+    fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
+}
+
+/// What is known of both sources. Methods that take `&mut self` may block on the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Keyring {
+    configured: Vec<Fingerprint>,
+    /// The result of the last operation, unless the configuration has replaced it.
+    managed: Option<Keys>,
+    file: Option<Box<dyn KeyringFile>>,
+    revision: u64,
+}
+
+impl Keyring {
+    /// A keyring with a file and its content. [`Self::configure`] must be called next.
+    pub(crate) fn with_file(file: Box<dyn KeyringFile>, content: Option<StoredKeyring>) -> Self {
+        let (configured, managed) = content.map(|it| (it.configured, it.keys)).unzip();
+        Self {
+            configured: configured.unwrap_or_default(),
+            managed,
+            file: Some(file),
+            revision: 0,
+        }
+    }
+
+    /// A number that grows whenever the keys may have changed.
+    pub(super) const fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Takes the configured keys at a start or reload, and returns the keys to use.
+    pub(crate) fn configure(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
+        // Consul's users remove `encrypt` once there is a keyring. That must not end encryption.
+        let Some(keys) = keys else {
+            return Ok(self.managed.clone());
+        };
+        let configured: Vec<_> = keys.all().map(Key::fingerprint).collect();
+        if let Some(managed) = self
+            .managed
+            .as_ref()
+            .filter(|_| configured != self.configured)
+        {
+            // Writing an installed key into `encrypt` only records a rotation, perhaps before it is
+            // finished. Dropping the other keys then would cut this agent off.
+            let is_installed = managed.all().any(|key| key == keys.own());
+            if is_installed && configured.get(1..) == self.configured.get(1..) {
+                self.save(&configured, Some(managed))?;
+            } else {
+                self.save(&configured, None)?;
+                self.managed = None;
+                warn!("gossip keys in the configuration have changed and replace the keyring");
+            }
+        }
+        self.configured = configured;
+        self.revision += 1;
+        Ok(self.managed.clone().or(Some(keys)))
+    }
+
+    /// Stores the result of an operation.
+    pub(super) fn store(&mut self, keys: &Keys) -> Result<(), String> {
+        self.save(&self.configured, Some(keys))?;
+        self.managed = Some(keys.clone());
+        self.revision += 1;
+        Ok(())
+    }
+
+    fn save(&self, configured: &[Fingerprint], keys: Option<&Keys>) -> Result<(), String> {
+        let configured = configured.to_vec();
+        let content = keys.cloned().map(|keys| StoredKeyring { configured, keys });
+        let file = self.file.as_ref();
+        file.map_or(Ok(()), |file| file.save(content.as_ref()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use super::*;
+    use crate::gossip::testing::keys;
+
+    type File = Arc<Mutex<Option<StoredKeyring>>>;
+
+    impl KeyringFile for File {
+        fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String> {
+            *self.lock().unwrap() = content.cloned();
+            Ok(())
+        }
+    }
+
+    fn start(file: &File, configured: Option<Keys>) -> (Keyring, Option<Keys>) {
+        let content = file.lock().unwrap().clone();
+        let mut keyring = Keyring::with_file(Box::new(Arc::clone(file)), content);
+        let used = keyring.configure(configured).unwrap();
+        (keyring, used)
+    }
+
+    #[test]
+    fn the_source_that_was_changed_last_wins_after_a_restart() {
+        let managed = || keys(2, &[3]);
+        for (configured, expected) in [
+            (Some(keys(1, &[])), managed()),
+            (None, managed()),
+            (Some(keys(3, &[])), managed()),
+            (Some(keys(4, &[])), keys(4, &[])),
+            (Some(keys(2, &[4])), keys(2, &[4])),
+        ] {
+            let file = File::default();
+            let (mut keyring, _) = start(&file, Some(keys(1, &[])));
+            assert_eq!(*file.lock().unwrap(), None, "no file before an operation");
+            keyring.store(&managed()).unwrap();
+            assert_eq!(start(&file, configured).1.as_ref(), Some(&expected));
+            assert_eq!(file.lock().unwrap().is_some(), expected == managed());
+        }
+    }
+
+    #[test]
+    fn the_file_keeps_its_bytes() {
+        let file = File::default();
+        let (mut keyring, _) = start(&file, Some(keys(1, &[])));
+        keyring.store(&keys(2, &[3])).unwrap();
+        let bytes = postcard::to_stdvec(file.lock().unwrap().as_ref().unwrap());
+        let expected = [
+            &[1, 0x72, 0xcd, 0x6e, 0x84, 32][..],
+            &[2; 32],
+            &[1, 32],
+            &[3; 32],
+        ];
+        assert_eq!(bytes.unwrap(), expected.concat());
+    }
+}

@@ -1,0 +1,127 @@
+//! Keyring operations between members.
+
+use tokio::net::TcpStream;
+
+use super::*;
+use crate::gossip::KeyChange::{self, Install, Remove, Use};
+use crate::gossip::testing::key;
+use crate::gossip::wire::{
+    KeyringRequest, Message, Mismatch, Side, StreamError, read_body, read_header, write_message,
+};
+use crate::gossip::{Keyring, KeyringFile, Options, StoredKeyring};
+
+fn agent(number: u16, keys: Keys, options: Options) -> Gossip {
+    let mut config = config(announcement(&format!("s{number}"), number));
+    config.announcement.build = String::from("0.2.0");
+    (config.keys, config.tuning) = (Some(keys), Tuning::default());
+    Gossip::start_with(config, options).unwrap()
+}
+
+fn lenient() -> Options {
+    Options {
+        accepts_unencrypted: true,
+        sends_unencrypted: true,
+        ..Options::default()
+    }
+}
+
+async fn errors(gossip: &Gossip, change: KeyChange) -> String {
+    let results = gossip.keyring(Some(change)).await.into_iter();
+    let errors = results.filter_map(|it| Some(format!("{}: {}", it.member.name, it.keys.err()?)));
+    errors.collect()
+}
+
+async fn listed(gossip: &Gossip) -> Vec<Keys> {
+    let results = gossip.keyring(None).await.into_iter();
+    results.filter_map(|it| it.keys.ok()).collect()
+}
+
+/// Sends one request to agent 1, encrypted if keys are given.
+async fn send(
+    to: &Gossip,
+    keys: Option<&Keys>,
+    request: KeyringRequest,
+) -> Result<Message, StreamError> {
+    let mut stream = TcpStream::connect(to.local_addr()).await.unwrap();
+    let bytes = Message::Keyring(NodeId::new(1), request).encode();
+    write_message(
+        &mut stream,
+        (keys.map(Keys::own), None),
+        Side::Caller,
+        &bytes,
+    )
+    .await?;
+    let header = read_header(&mut stream).await?;
+    let body = read_body(&mut stream, header, keys, Side::Listener).await?;
+    Ok(Message::parse(&body.text).unwrap())
+}
+
+#[tokio::test]
+async fn a_key_becomes_primary_nowhere_while_one_member_lacks_it() {
+    let (a, b) = (
+        agent(1, keys(1, &[2]), lenient()),
+        agent(2, keys(1, &[]), lenient()),
+    );
+    join(&a, &b).await;
+    assert_eq!(
+        errors(&a, Use(key(2))).await,
+        "s2: Requested key is not in the keyring"
+    );
+    assert_eq!(listed(&b).await, [keys(1, &[2]), keys(1, &[])]);
+    for change in [Install(key(2)), Use(key(2)), Remove(key(1))] {
+        assert_eq!(errors(&a, change).await, "");
+    }
+    assert_eq!(listed(&b).await, [keys(2, &[]), keys(2, &[])]);
+}
+
+#[tokio::test]
+async fn a_member_of_version_0_1_is_named_and_nothing_changes() {
+    let new = agent(1, keys(1, &[]), Options::default());
+    let old = encrypted(announcement("s2", 2), 1);
+    join(&new, &old).await;
+    let error = errors(&new, Install(key(2))).await;
+    assert!(error.starts_with("s2: version 0.1"), "{error}");
+    assert_eq!(listed(&new).await, [keys(1, &[])]);
+}
+
+#[tokio::test]
+async fn an_unencrypted_request_is_refused_even_if_unencrypted_gossip_is_accepted() {
+    let answer = send(&agent(1, keys(1, &[]), lenient()), None, None).await;
+    assert!(
+        matches!(answer, Err(StreamError::Rejected(Mismatch::Unencrypted))),
+        "{answer:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_repeated_request_does_not_bring_a_removed_key_back() {
+    let (agent, ours) = (agent(1, keys(1, &[]), Options::default()), keys(1, &[]));
+    let install = Some((Install(key(2)), (agent.own().generation, 0)));
+    send(&agent, Some(&ours), install.clone()).await.unwrap();
+    assert_eq!(listed(&agent).await, [keys(1, &[2])]);
+    assert_eq!(errors(&agent, Remove(key(2))).await, "");
+    send(&agent, Some(&ours), install).await.unwrap();
+    assert_eq!(listed(&agent).await, [ours]);
+}
+
+#[tokio::test]
+async fn a_change_that_cannot_be_stored_is_not_applied() {
+    #[derive(Debug)]
+    struct Full;
+    impl KeyringFile for Full {
+        fn save(&self, _content: Option<&StoredKeyring>) -> Result<(), String> {
+            Err("disk full".to_owned())
+        }
+    }
+    let keyring = Keyring::with_file(Box::new(Full), None);
+    let agent = agent(
+        1,
+        keys(1, &[]),
+        Options {
+            keyring,
+            ..Options::default()
+        },
+    );
+    assert_eq!(errors(&agent, Install(key(2))).await, "s1: disk full");
+    assert_eq!(listed(&agent).await, [keys(1, &[])]);
+}

@@ -1,0 +1,40 @@
+//! A network coordinate, as the acknowledgement of a probe carries it.
+//!
+//! It is an item like news, with a first byte that news does not use. Version 0.1 skips such items.
+
+use serde::{Deserialize, Serialize};
+
+const KIND: u8 = 0x40;
+
+/// The largest accepted magnitude of any number. Real round trips are below a second.
+const NUMBER_MAX: f64 = 10.0;
+
+/// A [`Coordinate`](crate::types::Coordinate) with Consul's eight dimensions, in seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) vec: [f64; 8],
+    pub(crate) error: f64,
+    pub(crate) adjustment: f64,
+    pub(crate) height: f64,
+}
+
+impl Position {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        postcard::to_stdvec(&(KIND, self)).unwrap_or_default()
+    }
+
+    /// Parses an item; `None` if it is of another kind or not valid.
+    pub(crate) fn parse(item: &[u8]) -> Option<Self> {
+        let position = postcard::from_bytes(item.strip_prefix(&[KIND])?).ok();
+        position.filter(Self::is_valid)
+    }
+
+    /// One `NaN` would otherwise spread to the coordinates of all members.
+    pub(crate) fn is_valid(&self) -> bool {
+        let mut numbers = self
+            .vec
+            .iter()
+            .chain([&self.error, &self.adjustment, &self.height]);
+        self.error >= 0.0 && self.height >= 0.0 && numbers.all(|it| it.abs() <= NUMBER_MAX)
+    }
+}
