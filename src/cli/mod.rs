@@ -17,6 +17,7 @@ mod format;
 mod info;
 mod join;
 mod keygen;
+mod keyring;
 mod kv;
 mod leave;
 mod live;
@@ -30,6 +31,7 @@ mod out;
 mod parse;
 mod process;
 mod reload;
+mod rtt;
 mod screen;
 mod services;
 mod snapshot;
@@ -177,6 +179,8 @@ enum Command {
     Watch(watch::Watch),
     Discover(discover::Discover),
     Keygen(keygen::Keygen),
+    Keyring(keyring::Keyring),
+    Rtt(rtt::Rtt),
     /// Make a CA, and certificates for servers and clients
     #[command(subcommand, arg_required_else_help = true)]
     Tls(tls::Tls),
@@ -277,6 +281,8 @@ impl Command {
             Self::Kv(kv) => kv.run(world).await,
             Self::Operator(operator) => operator.run(world).await,
             Self::Keygen(keygen::Keygen {}) => keygen::run(world),
+            Self::Keyring(keyring) => keyring.run(world).await,
+            Self::Rtt(rtt) => rtt.run(world).await,
             Self::Tls(tls) => tls.run(world),
             Self::Validate(validate) => validate.run(world),
             Self::Completion(completion) => {

@@ -70,6 +70,14 @@ pub struct Config {
     /// Keys with which messages are only decrypted: at most 8, without duplicates and without
     /// `encrypt`. Empty if `encrypt` is not set.
     pub encrypt_accept: Vec<GossipKey>,
+    /// With a key, refuse unencrypted gossip.
+    pub encrypt_verify_incoming: bool,
+    /// With a key, encrypt outgoing gossip.
+    pub encrypt_verify_outgoing: bool,
+    /// Neither read nor write the keyring in the data directory.
+    pub disable_keyring_file: bool,
+    /// Do not compute network coordinates.
+    pub disable_coordinates: bool,
     /// The settings of TLS. [`Config::tls_of_rpc`] returns those for the server port.
     pub tls: TlsBlocks,
     /// The address of gossip and the server port.

@@ -5,7 +5,6 @@ use std::fmt;
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
-use ring::digest;
 
 /// Base64 as Go reads it: unused bits at the end may have any value.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -13,12 +12,12 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
 );
 
-/// The gossip key: 16 or 32 bytes, for AES-128 or AES-256.
+/// The gossip key: 16, 24 or 32 bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct GossipKey(Vec<u8>);
 
 impl GossipKey {
-    /// The bytes of the key; 16 or 32.
+    /// The bytes of the key.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
@@ -27,17 +26,13 @@ impl GossipKey {
     ///
     /// # Errors
     /// What is wrong, without any part of the key.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         const HOW: &str = "make one with `quorate keygen`";
         let text: String = text.split_whitespace().collect();
         let bytes = BASE64.decode(text);
         let bytes = bytes.map_err(|_shows_the_key| format!("is not base64; {HOW}"))?;
         match bytes.len() {
-            16 | 32 => Ok(Self(bytes)),
-            // There is no AES-192 here. A hash of the key is as good, and equal on all members.
-            24 => Ok(Self(
-                digest::digest(&digest::SHA256, &bytes).as_ref().to_vec(),
-            )),
+            16 | 24 | 32 => Ok(Self(bytes)),
             len => Err(format!(
                 "is a key of {len} bytes, not of 16, 24 or 32; {HOW}"
             )),
@@ -63,7 +58,7 @@ mod tests {
             (0, None),
             (15, None),
             (16, Some(16)),
-            (24, Some(32)),
+            (24, Some(24)),
             (32, Some(32)),
         ] {
             let text = STANDARD.encode(vec![7; len]);

@@ -129,4 +129,6 @@ pub mod adr {
     pub mod adr_0019_a_leader_that_cannot_be_used {}
     #[doc = include_str!("adr/0020-raft-times-are-ours.md")]
     pub mod adr_0020_raft_times_are_ours {}
+    #[doc = include_str!("adr/0022-keyring.md")]
+    pub mod adr_0022_keyring {}
 }

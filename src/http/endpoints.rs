@@ -7,8 +7,8 @@ use super::ask::Ask;
 use super::endpoint::Behind;
 use super::reply::{Refusal, Reply};
 use super::v1::{
-    agent, autopilot, catalog, coordinate, event, health, host, internal, kv, mesh, operator,
-    profile, session, snapshot, status, telemetry, txn, usage, why,
+    agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
+    operator, profile, session, snapshot, status, telemetry, txn, usage, why,
 };
 use super::v1::{agent_checks, agent_services};
 
@@ -156,6 +156,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         true,
         &[],
         kv::serve,
+    ),
+    row(
+        "/v1/operator/keyring",
+        &[Method::GET, Method::POST, Method::PUT, Method::DELETE],
+        false,
+        &[],
+        keyring::serve,
     ),
     row(
         "/v1/operator/raft/configuration",

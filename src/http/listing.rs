@@ -97,7 +97,9 @@ pub(super) async fn arrange<T: Serialize>(
     node_of: fn(&T) -> &str,
 ) -> Result<Vec<T>, Refusal> {
     let mut items = keep(behind, ask, items).await?;
-    if let Some(near) = ask.params.filled("near") {
+    if let Some(near) = ask.params.filled("near")
+        && behind.node.coordinate().is_some()
+    {
         let own = behind.node.own().says.name;
         let near = if near == "_agent" { own.as_str() } else { near };
         let coordinates = coordinates(behind).await?;
@@ -140,7 +142,7 @@ async fn filtered<T: Serialize>(items: Vec<T>, text: &str) -> Result<Vec<T>, Ref
 }
 
 /// The network coordinates. Any server may answer, because distances need not be exact.
-async fn coordinates(behind: &Behind) -> Result<Vec<(String, Coordinate)>, Refusal> {
+pub(super) async fn coordinates(behind: &Behind) -> Result<Vec<(String, Coordinate)>, Refusal> {
     let read = Read {
         query: Query::Coordinates { node: None },
         consistency: Consistency::Stale,
@@ -161,11 +163,11 @@ fn sort_by_distance<T>(
     coordinates: &[(String, Coordinate)],
     node_of: fn(&T) -> &str,
 ) {
-    let find = |node: &str| {
-        let mut known = coordinates.iter();
-        let found = known.find(|(name, _)| name.eq_ignore_ascii_case(node));
-        found.map(|(_, coordinate)| coordinate)
-    };
+    let known = coordinates
+        .iter()
+        .map(|(name, it)| (name.to_ascii_lowercase(), it));
+    let known: std::collections::BTreeMap<_, _> = known.collect();
+    let find = |node: &str| known.get(&node.to_ascii_lowercase());
     let Some(from) = find(near) else { return };
     items.sort_by_cached_key(|item| {
         let distance = find(node_of(item)).and_then(|to| from.distance(to));

@@ -55,6 +55,8 @@ pub use shape::{
     KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,
     SelfConfigJson, SelfJson, VersionJson,
 };
+pub(crate) use v1::coordinate::NodeCoordinateJson;
+pub(crate) use v1::keyring::KeyringJson;
 pub use why_shape::{
     FoundJson, FoundingJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
 };

@@ -14,9 +14,12 @@ use futures_util::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
+use crate::gossip::{KeyChange, MemberKeys};
 use crate::services::Services;
 use crate::state::{Answer, Applied, Command, Query, SessionEntry};
-use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, RaftId, SessionId};
+use crate::types::{
+    Announcement, ClusterId, Coordinate, Member, MemberStatus, NodeId, RaftId, SessionId,
+};
 use crate::why::{Report, ServerWord};
 
 /// The error for joining the agent's own address.
@@ -276,6 +279,16 @@ pub trait Node: Send + Sync + 'static {
 
     /// Reloads the settings. Returns when that is done, or with every mistake in them.
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>>;
+
+    /// Reads or changes the gossip keys of all live members. The default has no members.
+    fn keyring(&self, _change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+
+    /// This agent's network coordinate; `None` if coordinates are disabled.
+    fn coordinate(&self) -> Option<Coordinate> {
+        Some(Coordinate::initial())
+    }
 
     /// The services and checks of this agent; `None` if it does not support them.
     fn services(&self) -> Option<&Services> {

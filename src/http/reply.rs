@@ -59,6 +59,11 @@ impl Refusal {
         Self::new(StatusCode::UNAUTHORIZED, "ACL support disabled")
     }
 
+    /// 401: `disable_coordinates` is set.
+    pub(super) fn no_coordinates() -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "Coordinate support disabled")
+    }
+
     /// 413 with this text.
     pub(super) fn too_many(text: impl Into<String>) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, text)

@@ -98,7 +98,7 @@ pub struct SelfJson {
     pub config: SelfConfigJson,
     /// Every setting, with secrets masked.
     pub debug_config: Value,
-    /// Always null. `/v1/coordinate/` has the network coordinates.
+    /// This agent's network coordinate; null if coordinates are disabled.
     pub coord: Option<Value>,
     /// This agent as a member.
     pub member: MemberJson,

@@ -31,16 +31,33 @@ pub struct Coordinate {
 }
 
 impl Coordinate {
+    /// The coordinate of a node that has measured nothing, as in Consul.
+    pub(crate) fn initial() -> Self {
+        Self {
+            vec: vec![Real(0.0); 8],
+            error: Real(1.5),
+            adjustment: Real(0.0),
+            height: Real(1e-5),
+        }
+    }
+
+    /// The most seconds by which an estimate changes if a node moves from here to `other`.
+    pub(crate) fn shift(&self, other: &Self) -> f64 {
+        let offset = |it: &Self| it.height.0 + it.adjustment.0;
+        self.apart(other) + (offset(self) - offset(other)).abs()
+    }
+
+    fn apart(&self, other: &Self) -> f64 {
+        let differences = self.vec.iter().zip(&other.vec).map(|(a, b)| a.0 - b.0);
+        differences.map(|it| it * it).sum::<f64>().sqrt()
+    }
+
     /// The estimated round trip to another node; none if the two cannot be compared.
     pub fn distance(&self, other: &Self) -> Option<Duration> {
         if self.vec.len() != other.vec.len() {
             return None;
         }
-        let squares = self.vec.iter().zip(&other.vec).map(|(a, b)| {
-            let apart = a.0 - b.0;
-            apart * apart
-        });
-        let plain = squares.sum::<f64>().sqrt() + self.height.0 + other.height.0;
+        let plain = self.apart(other) + self.height.0 + other.height.0;
         let adjusted = plain + self.adjustment.0 + other.adjustment.0;
         let seconds = if adjusted > 0.0 { adjusted } else { plain };
         Duration::try_from_secs_f64(seconds).ok()

@@ -1,5 +1,6 @@
 //! What the agent answers on its ports: HTTP, DNS and the server port.
 
+pub(crate) mod coordinate;
 pub(crate) mod dns;
 pub(crate) mod http;
 pub(crate) mod node;

@@ -12,13 +12,14 @@ use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
+use crate::gossip::{KeyChange, MemberKeys};
 use crate::http::{
     Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
     RaftConfiguration, Read, SnapshotDownload,
 };
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
-use crate::types::{Member, SessionId};
+use crate::types::{Coordinate, Member, SessionId};
 use crate::why::{Report, ServerWord};
 
 /// Answers what the API asks a running agent.
@@ -150,6 +151,14 @@ impl Node for AgentNode {
             Ok(())
         }
         .boxed()
+    }
+
+    fn keyring(&self, change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
+        self.parts.gossip.keyring(change).boxed()
+    }
+
+    fn coordinate(&self) -> Option<Coordinate> {
+        self.parts.gossip.coordinate()
     }
 
     fn services(&self) -> Option<&Services> {

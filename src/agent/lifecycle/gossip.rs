@@ -7,11 +7,11 @@ use super::start::Ground;
 use crate::agent::common::AgentError;
 use crate::agent::membership::gossip_keys;
 use crate::config::Config;
-use crate::gossip::{Gossip, GossipConfig, Tuning};
+use crate::gossip::{Gossip, GossipConfig, Options, Tuning};
 use crate::types::{Announcement, Role, ServerRole};
 
 /// Starts gossip. `role` is set on servers.
-pub(crate) fn start(
+pub(crate) async fn start(
     config: &Config,
     ground: &Ground,
     role: Option<&ServerRole>,
@@ -27,15 +27,23 @@ pub(crate) fn start(
         cluster: ground.membership.cluster(),
         role: role.map_or(Role::Client, |role| Role::Server(role.clone())),
     };
-    let gossip = Gossip::start(GossipConfig {
+    let (keyring, keys) = gossip_keys::open(config, &ground.dir).await?;
+    let options = Options {
+        accepts_unencrypted: !config.encrypt_verify_incoming,
+        sends_unencrypted: !config.encrypt_verify_outgoing,
+        disable_coordinates: config.disable_coordinates,
+        keyring,
+    };
+    let settings = GossipConfig {
         host: Arc::clone(&ground.host),
-        bind: SocketAddr::new(config.bind_addr, config.ports.serf_lan),
+        bind: config.gossip_bind(),
         announcement,
-        keys: gossip_keys::of(config)?,
+        keys,
         homes: ground.remembered.clone(),
         is_reserved: true,
         tuning: tuning(config),
-    })?;
+    };
+    let gossip = Gossip::start_with(settings, options)?;
     ground.lives.follow(&gossip);
     Ok(gossip)
 }

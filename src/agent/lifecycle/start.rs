@@ -11,7 +11,7 @@ use super::gossip;
 use super::server;
 use super::{Agent, write_pid};
 use crate::agent::api::server_port::ServerPort;
-use crate::agent::api::{dns, http};
+use crate::agent::api::{coordinate, dns, http};
 use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::lookup::Lookup;
@@ -77,7 +77,7 @@ pub(crate) async fn start(
         Mode::Server => Some(server::open(&config, &ground).await?),
         Mode::Client => None,
     };
-    let gossip = gossip::start(&config, &ground, server.as_ref().map(|server| &server.role))?;
+    let gossip = gossip::start(&config, &ground, server.as_ref().map(|it| &it.role)).await?;
     write_pid(&config)?;
     let (tasks, deaths) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
@@ -176,6 +176,7 @@ fn spawn_common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evi
             super::auto_reload::watch(Arc::clone(&parts.settings)),
         );
     }
+    tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
     tasks.spawn("member-log", member_log::run(gossip.watch()));
     tasks.spawn("unreached", udp_check::run(gossip.clone()));
     tasks.spawn(

@@ -1,9 +1,12 @@
-//! The gossip keys of the configuration, at the start and after a reload.
+//! The gossip keys of the configuration, and the keyring file in the data directory.
 
-use tracing::info;
-
+use crate::agent::common::{AgentError, chain};
 use crate::config::Config;
-use crate::gossip::{Gossip, Key, KeyError, Keys};
+use crate::datadir::DataDir;
+use crate::gossip::{Key, KeyError, Keyring, KeyringFile, Keys, StoredKeyring};
+
+/// The name of the keyring in the data directory.
+const RECORD: &str = "keyring";
 
 /// The keys of a configuration; `None` if gossip is not encrypted.
 pub(crate) fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
@@ -22,13 +25,30 @@ pub(crate) const fn are_switched(before: &Config, next: &Config) -> bool {
     before.encrypt.is_some() != next.encrypt.is_some()
 }
 
-/// Makes gossip use other keys.
-pub(crate) fn renew(gossip: &Gossip, keys: Keys) {
-    gossip.renew_keys(keys);
-    let Some(shown) = gossip.shown_keys() else {
-        return;
-    };
-    let accepted = shown.accepted.iter().map(|(key, _)| key.to_string());
-    let accepted = accepted.collect::<Vec<_>>().join(", ");
-    info!(target: "agent", key = %shown.own, accepted, "gossip keys changed");
+/// Opens the keyring, and returns it with the keys to start with.
+pub(crate) async fn open(
+    config: &Config,
+    dir: &DataDir,
+) -> Result<(Keyring, Option<Keys>), AgentError> {
+    let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
+    let opening = dir.work(move |dir| {
+        let mut keyring = if has_file {
+            Keyring::with_file(Box::new(dir.clone()), dir.load(RECORD)?)
+        } else {
+            Keyring::default()
+        };
+        let keys = keyring.configure(configured).map_err(AgentError::Keyring)?;
+        Ok((keyring, keys))
+    });
+    opening.await
+}
+
+impl KeyringFile for DataDir {
+    fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String> {
+        let saved = match content {
+            Some(content) => self.store(RECORD, content),
+            None => self.remove(RECORD),
+        };
+        saved.map_err(|error| chain(&error))
+    }
 }

@@ -105,7 +105,12 @@ impl Settings {
         let is_switched = gossip_keys::are_switched(&before, &next);
         let is_taken = |one: &&'static Setting| one.is_reloaded && !(is_switched && is_key(one));
         let changed = before.differences(&next);
-        let (taken, left): (Vec<_>, Vec<_>) = changed.into_iter().partition(is_taken);
+        let (taken, left): (Vec<&Setting>, Vec<_>) = changed.into_iter().partition(is_taken);
+        if let Some(keys) = keys.filter(|_| taken.iter().any(|one| is_key(one))) {
+            self.gossip.configure_keys(keys).inspect_err(|error| {
+                error!(target: "agent", error, "settings not reloaded: cannot update the keyring");
+            })?;
+        }
         if !left.is_empty() {
             warn!(target: "agent", settings = names(&left), "changed settings need a restart");
         }
@@ -130,8 +135,7 @@ impl Settings {
             },
             ..(*before).clone()
         };
-        if let Some(keys) = keys.filter(|_| taken.iter().any(|one| is_key(one))) {
-            gossip_keys::renew(&self.gossip, keys);
+        if taken.iter().any(|one| is_key(one)) {
             (now.encrypt, now.encrypt_accept) = (next.encrypt, next.encrypt_accept);
         }
         self.now.send_replace(Arc::new(now));

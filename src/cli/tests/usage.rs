@@ -31,6 +31,7 @@ async fn help_is_no_mistake_and_an_unknown_command_is() {
         (&["kv", "get", "-h"], 0, true, "--recurse"),
         (&["agent", "-h"], 0, true, "--bootstrap-expect"),
         (&[], 127, false, "force-leave"),
+        (&["keyring", "-list", "-use=x"], 1, false, "Only a single"),
         (&["jion"], 127, false, "'jion'"),
         (
             &["exec", "uptime"],

@@ -63,9 +63,6 @@ pub(super) const ROWS: &[Setting] = &[
     // Gossip and requests between agents.
     row("gossip_lan", Any, Missing(OWN_GOSSIP)),
     row("advertise_reconnect_timeout", Duration, Missing("reconnect_timeout applies to all failed members")),
-    row("disable_keyring_file", Switch, Idle("no gossip key is written to a file")).flag("disable-keyring-file"),
-    row("encrypt_verify_incoming", Switch, Missing("with a key, unencrypted gossip is never accepted; start all members with the key at the same time")).holds(&["true"]),
-    row("encrypt_verify_outgoing", Switch, Missing("with a key, gossip is always encrypted; start all members with the key at the same time")).holds(&["true"]),
     row("protocol", Integer, Idle("agents negotiate the version")).flag("protocol"),
     row("limits.rpc_handshake_timeout", Duration, Idle(OWN_RATES)),
     row("limits.rpc_client_timeout", Duration, Idle(OWN_RATES)),
@@ -104,7 +101,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("disable_update_check", Switch, Idle("no agent asks for newer versions")),
     row("disable_anonymous_signature", Switch, Idle("no agent asks for newer versions")),
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).holds(&["true"]),
-    row("disable_coordinates", Switch, Idle("there are no network coordinates yet")),
     row("snapshot_agent", Any, Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
     row("cloud", Any, Missing(NO_CLOUD)).secret(),

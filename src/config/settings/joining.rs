@@ -67,10 +67,10 @@ pub(super) const ROWS: &[Setting] = &[
         Kind::Text,
         Joining,
         |c| c.encrypt.as_ref().map_or(Value::Null, |_| json!(mask::HIDDEN)),
-        "Key that encrypts gossip and joins: 16 or 32 bytes in base64, the same on all members. \
-         `quorate keygen` creates one. Write it to a file, since `ps` shows flags. With \
-         encrypt_accept it can be changed while the cluster runs. To turn encryption on or off, \
-         restart all members.",
+        "Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members. \
+         `quorate keygen` creates one. Write it to a file, since `ps` shows flags. It can be \
+         changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning \
+         encryption on or off needs a restart.",
     )
     .flag("encrypt")
     .secret()
@@ -85,4 +85,40 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .secret()
     .reloaded(),
+    Setting::new(
+        "encrypt_verify_incoming",
+        Kind::Switch,
+        Joining,
+        |c| json!(c.encrypt_verify_incoming),
+        "With a key, refuse unencrypted gossip. Set to false while encryption is turned on or off \
+         in a running cluster.",
+    )
+    .default("true"),
+    Setting::new(
+        "encrypt_verify_outgoing",
+        Kind::Switch,
+        Joining,
+        |c| json!(c.encrypt_verify_outgoing),
+        "With a key, encrypt outgoing gossip. Set to false while some members have no key.",
+    )
+    .default("true"),
+    Setting::new(
+        "disable_keyring_file",
+        Kind::Switch,
+        Joining,
+        |c| json!(c.disable_keyring_file),
+        "Neither read nor write the keyring in the data directory. A restart then undoes the \
+         changes of `quorate keyring`.",
+    )
+    .flag("disable-keyring-file")
+    .default("false"),
+    Setting::new(
+        "disable_coordinates",
+        Kind::Switch,
+        Joining,
+        |c| json!(c.disable_coordinates),
+        "Do not compute network coordinates. This agent then ignores `?near` and refuses \
+         `/v1/coordinate`.",
+    )
+    .default("false"),
 ];

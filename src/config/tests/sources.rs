@@ -14,6 +14,8 @@ fn without_a_word_the_defaults_hold() {
         "server": false, "bootstrap_expect": 0, "bootstrap": false, "bootstrap_safety": "majority",
         "retry_join": [], "retry_interval": "30s", "retry_max": 0, "start_join": [],
         "rejoin_after_leave": false, "reconnect_timeout": "72h", "encrypt": null, "encrypt_accept": [],
+        "encrypt_verify_incoming": true, "encrypt_verify_outgoing": true,
+        "disable_keyring_file": false, "disable_coordinates": false,
         "tls": {
             "defaults": {
                 "ca_file": null, "ca_path": null, "cert_file": null, "key_file": null,

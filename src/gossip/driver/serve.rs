@@ -88,8 +88,8 @@ async fn answer(
 /// join, answer no probe and fail, again and again.
 async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
     let limit = driver.tuning.confirmation;
-    let called = exchange(driver, caller.gossip_addr, Some(caller.node_id), limit).await;
-    !matches!(called, Err(GossipError::KeyMismatch { .. }))
+    let ended = exchange(driver, caller.gossip_addr, Some(caller.node_id), limit).await;
+    !matches!(ended, Err(GossipError::KeyMismatch { .. }))
 }
 
 /// If the caller claims the node id of a live member, checks that member's address. A member that

@@ -294,6 +294,16 @@ impl Client {
         self.send(Method::DELETE, url, Bytes::new()).await
     }
 
+    /// Sends a request with any method and a body. Every status except 200 is an error.
+    pub(crate) async fn request(
+        &self,
+        method: Method,
+        endpoint: &str,
+        body: Bytes,
+    ) -> Result<Got, ClientError> {
+        self.send(method, self.url(endpoint, "", &[])?, body).await
+    }
+
     fn url(&self, endpoint: &str, rest: &str, params: &[(&str, &str)]) -> Result<Url, ClientError> {
         let path = format!("{endpoint}{}", encode_path(rest));
         let wrong = || ClientError::Path {

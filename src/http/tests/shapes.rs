@@ -57,7 +57,7 @@ async fn an_agent_shows_itself() {
             "Encrypt": "hidden", "QuorateVersion": "0.1.0",
             "SerfAdvertiseAddrLAN": "tcp://192.0.2.1:8301",
         },
-        "Coord": null,
+        "Coord": {"Vec": vec![0.0; 8], "Error": 1.5, "Adjustment": 0.0, "Height": 1e-5},
         "Member": s1(),
         "Stats": {"agent": {"checks": "0"}, "raft": {"applied_index": "142", "num_peers": "2"}},
         "Meta": {"rack": "a"},

@@ -26,7 +26,9 @@ pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Resul
             says: Arc::new(own.says.clone()),
             status: MemberStatus::Alive,
         });
-        Reply::json(&ask.params, &SelfJson::new(own, &member))
+        let mut shown = SelfJson::new(own, &member);
+        shown.coord = super::coordinate::own(&behind);
+        Reply::json(&ask.params, &shown)
     }
     .boxed()
 }

@@ -10,7 +10,7 @@ use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
 use crate::state::{Answer, Command, Query};
-use crate::types::{Coordinate, Real};
+use crate::types::{Coordinate, MemberStatus, Real};
 
 type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
@@ -19,7 +19,7 @@ const DIMENSIONS: usize = 8;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-struct CoordinateJson {
+pub(crate) struct CoordinateJson {
     vec: Vec<f64>,
     error: f64,
     adjustment: f64,
@@ -27,52 +27,78 @@ struct CoordinateJson {
 }
 
 impl Default for CoordinateJson {
-    /// The initial coordinate of a node, as in Consul.
     fn default() -> Self {
+        Coordinate::initial().into()
+    }
+}
+
+impl From<Coordinate> for CoordinateJson {
+    fn from(it: Coordinate) -> Self {
         Self {
-            vec: vec![0.0; DIMENSIONS],
-            error: 1.5,
-            adjustment: 0.0,
-            height: 1e-5,
+            vec: it.vec.iter().map(|number| number.0).collect(),
+            error: it.error.0,
+            adjustment: it.adjustment.0,
+            height: it.height.0,
         }
     }
 }
 
-#[derive(Debug, Serialize)]
+impl From<&CoordinateJson> for Coordinate {
+    fn from(it: &CoordinateJson) -> Self {
+        Self {
+            vec: it.vec.iter().copied().map(Real).collect(),
+            error: Real(it.error),
+            adjustment: Real(it.adjustment),
+            height: Real(it.height),
+        }
+    }
+}
+
+/// A node with its coordinate.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct NodeCoordinateJson {
-    node: String,
-    segment: &'static str,
-    coord: CoordinateJson,
+pub(crate) struct NodeCoordinateJson {
+    pub(crate) node: String,
+    segment: String,
+    pub(crate) coord: CoordinateJson,
 }
 
 impl From<(String, Coordinate)> for NodeCoordinateJson {
     fn from((node, coordinate): (String, Coordinate)) -> Self {
         Self {
             node,
-            segment: "",
-            coord: CoordinateJson {
-                vec: coordinate.vec.iter().map(|number| number.0).collect(),
-                error: coordinate.error.0,
-                adjustment: coordinate.adjustment.0,
-                height: coordinate.height.0,
-            },
+            segment: String::new(),
+            coord: coordinate.into(),
         }
     }
 }
 
-/// The servers of each datacenter. There is only this agent's.
+/// `Coord` of `/v1/agent/self`.
+pub(super) fn own(behind: &Behind) -> Option<serde_json::Value> {
+    serde_json::to_value(CoordinateJson::from(behind.node.coordinate()?)).ok()
+}
+
+fn check_enabled(behind: &Behind) -> Result<(), Refusal> {
+    let own = behind.node.coordinate();
+    own.map(drop).ok_or_else(Refusal::no_coordinates)
+}
+
+/// The servers of each datacenter. There is only this agent's, so these are LAN coordinates.
 pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
     async move {
+        check_enabled(&behind)?;
+        let stored = listing::coordinates(&behind).await?;
         let datacenter = behind.node.own().says.datacenter;
         let members = behind.node.members();
         let servers = members
             .iter()
-            .filter(|member| member.says.server().is_some());
-        let coordinates = servers.map(|member| NodeCoordinateJson {
-            node: format!("{}.{datacenter}", member.says.name),
-            segment: "",
-            coord: CoordinateJson::default(),
+            .filter(|it| it.says.server().is_some() && it.status != MemberStatus::Left);
+        let coordinates = servers.map(|member| {
+            let name = member.says.name.to_string();
+            let found = stored.iter().find(|(node, _)| *node == name).cloned();
+            found
+                .unwrap_or_else(|| (name, Coordinate::initial()))
+                .into()
         });
         let coordinates: Vec<NodeCoordinateJson> = coordinates.collect();
         let shown = serde_json::json!([{
@@ -97,6 +123,7 @@ pub(in crate::http) fn node(behind: Behind, ask: Ask) -> Served {
 }
 
 async fn list(behind: Behind, ask: Ask, node: Option<String>) -> Result<Reply, Refusal> {
+    check_enabled(&behind)?;
     let is_one = node.is_some();
     let (answer, found) = listing::read(&behind, &ask, Query::Coordinates { node }).await?;
     let Answer::Coordinates(coordinates) = answer else {
@@ -113,6 +140,7 @@ async fn list(behind: Behind, ask: Ask, node: Option<String>) -> Result<Reply, R
 /// Writes the coordinate of a node.
 pub(in crate::http) fn update(behind: Behind, ask: Ask) -> Served {
     async move {
+        check_enabled(&behind)?;
         let mut body = ask.into_object().await?;
         let node = body.text("Node")?;
         let given = body.take("Coord").unwrap_or_default();
@@ -121,12 +149,7 @@ pub(in crate::http) fn update(behind: Behind, ask: Ask) -> Served {
         if given.vec.len() != DIMENSIONS {
             return Err(Refusal::failed("incompatible coordinate dimensionality"));
         }
-        let coordinate = Coordinate {
-            vec: given.vec.into_iter().map(Real).collect(),
-            error: Real(given.error),
-            adjustment: Real(given.adjustment),
-            height: Real(given.height),
-        };
+        let coordinate = Coordinate::from(&given);
         write(&behind, Command::SetCoordinates(vec![(node, coordinate)])).await?;
         Ok(Reply::empty())
     }

@@ -11,6 +11,7 @@ pub(super) mod event;
 pub(super) mod health;
 pub(super) mod host;
 pub(super) mod internal;
+pub(super) mod keyring;
 pub(super) mod kv;
 pub(super) mod mesh;
 pub(super) mod operator;

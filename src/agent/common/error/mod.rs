@@ -75,6 +75,9 @@ pub enum AgentError {
     /// The gossip key.
     #[error("encrypt")]
     Key(#[from] KeyError),
+    /// The keyring file cannot be written.
+    #[error("update the gossip keyring: {0}")]
+    Keyring(String),
     /// Raft.
     #[error(transparent)]
     Raft(#[from] RaftError),

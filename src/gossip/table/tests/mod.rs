@@ -31,7 +31,7 @@ fn cluster(n: u128) -> Option<ClusterId> {
 
 fn down(table: &mut Table, node_id: u128) {
     let identity = table.list.get(NodeId::new(node_id)).unwrap().identity();
-    table.observe(&identity, 0, foca::State::Down);
+    table.observe(&identity, 0, State::Down);
 }
 
 fn status(table: &Table, node_id: u128) -> Option<MemberStatus> {
@@ -78,10 +78,10 @@ fn only_a_newer_announcement_is_news() {
 
 #[test]
 fn what_the_detector_thinks_and_what_was_meant_make_the_status() {
-    let (alive, down_state) = (foca::State::Alive, foca::State::Down);
+    let (alive, down_state) = (State::Alive, State::Down);
     let rows = [
         (alive, None, MemberStatus::Alive),
-        (foca::State::Suspect, None, MemberStatus::Alive),
+        (State::Suspect, None, MemberStatus::Alive),
         (alive, Some(IntentKind::Leave), MemberStatus::Leaving),
         (alive, Some(IntentKind::Forced), MemberStatus::Alive),
         (alive, Some(IntentKind::Prune), MemberStatus::Alive),
@@ -113,9 +113,9 @@ fn an_intent_ends_with_the_life_that_it_was_about() {
     down(&mut table, 2);
     assert_eq!(status(&table, 2), Some(MemberStatus::Left));
     let renewed = Identity::of(&says("a", 2), 1);
-    table.observe(&renewed, 0, foca::State::Alive);
+    table.observe(&renewed, 0, State::Alive);
     assert_eq!(status(&table, 2), Some(MemberStatus::Alive));
-    table.observe(&renewed, 0, foca::State::Down);
+    table.observe(&renewed, 0, State::Down);
     assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
 }
 
@@ -256,7 +256,7 @@ fn an_agent_that_is_about_to_be_forgotten_is_not_kept_by_handing_it_round() {
 fn a_record_about_a_dead_stranger_enters_as_dead() {
     let mut table = table();
     let dead = Record {
-        state: foca::State::Down,
+        state: State::Down,
         down_for_s: 60,
         ..record("a", 2)
     };
@@ -268,13 +268,13 @@ fn a_record_about_a_dead_stranger_enters_as_dead() {
 #[test]
 fn only_what_has_to_be_refuted_is_told_of_oneself() {
     let rows = [
-        (foca::State::Alive, 0, false),
-        (foca::State::Suspect, 0, true),
-        (foca::State::Down, 0, true),
+        (State::Alive, 0, false),
+        (State::Suspect, 0, true),
+        (State::Down, 0, true),
     ];
     for (state, renewal, is_told) in rows {
         let mut table = table();
-        table.observe_own(0, foca::State::Alive);
+        table.observe_own(0, State::Alive);
         let record = Record {
             renewal,
             state,
@@ -284,9 +284,9 @@ fn only_what_has_to_be_refuted_is_told_of_oneself() {
         assert_eq!(!table.take_pending().feed.is_empty(), is_told, "{state:?}");
     }
     let mut table = table();
-    table.observe_own(1, foca::State::Alive);
+    table.observe_own(1, State::Alive);
     let past = Record {
-        state: foca::State::Down,
+        state: State::Down,
         ..record("own", 1)
     };
     table.apply_record(past).unwrap();

@@ -51,7 +51,7 @@ fn an_agent_that_returns_to_a_name_that_was_given_away_is_a_reported_conflict() 
     down(&mut table, 2);
     table.apply(says("a", 3), 0).unwrap();
     table.take_pending();
-    table.observe(&Identity::of(&says("a", 2), 1), 0, foca::State::Alive);
+    table.observe(&Identity::of(&says("a", 2), 1), 0, State::Alive);
     let conflicts = table.take_pending().conflicts;
     assert_eq!(conflicts[0].kind, ConflictKind::NodeName);
 }
@@ -189,7 +189,7 @@ fn a_blank_partner_whose_list_holds_another_cluster_is_refused() {
         ..record("x", number)
     };
     let down = |record: Record| Record {
-        state: foca::State::Down,
+        state: State::Down,
         ..record
     };
     let rows = [

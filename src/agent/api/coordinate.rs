@@ -1,0 +1,101 @@
+//! Publishes this agent's network coordinate in the catalogue.
+//!
+//! A coordinate changes a little with every probe. It is written only if it has moved away from the
+//! stored one, so an idle cluster on a stable network writes nothing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tracing::debug;
+
+use super::node::AgentNode;
+use crate::agent::protocol::upgrade;
+use crate::agent::running::Parts;
+use crate::http::{Consistency, Node, NodeError, Read};
+use crate::state::{Answer, Command, Query};
+use crate::types::Coordinate;
+
+/// The time to the first comparison. Chosen: ten probes give a usable estimate.
+const FIRST_AFTER: Duration = Duration::from_secs(10);
+
+/// The least time between two comparisons (Consul's `sync_coordinate_interval_min`).
+const INTERVAL: Duration = Duration::from_secs(15);
+
+/// Each member adds a random part of this time, so that a cluster of any size compares at most eight
+/// coordinates per second on average.
+const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
+
+/// A smaller move is not written, in seconds. Chosen: above the jitter of a local network, and below
+/// the round trip between two availability zones.
+const MOVE_MIN: f64 = 0.000_25;
+
+/// Nor is a move below this share of the distance from the origin: slow links have more jitter.
+const MOVE_SHARE: f64 = 0.2;
+
+/// Runs until the agent stops.
+pub(crate) async fn publish(parts: Arc<Parts>) {
+    let (node, mut pause) = (AgentNode::new(Arc::clone(&parts)), Duration::ZERO);
+    sleep(FIRST_AFTER).await;
+    loop {
+        let members = u32::try_from(parts.gossip.members().len()).unwrap_or(u32::MAX);
+        sleep(pause + (SPREAD_PER_MEMBER * members).mul_f64(rand::random())).await;
+        pause = INTERVAL;
+        let Some(own) = node.coordinate() else {
+            return std::future::pending().await;
+        };
+        // Servers of version 0.1 know neither the query nor the command.
+        let is_possible =
+            *parts.registered.borrow() && !upgrade::has_older(&parts.gossip.members());
+        if is_possible && let Err(error) = update(&node, parts.config.node_name.as_str(), own).await
+        {
+            debug!(target: "agent", %error, "network coordinate not published");
+        }
+    }
+}
+
+/// The stored coordinate is read each time, because a deregistration or a restore may remove it.
+async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<(), NodeError> {
+    let read = Read {
+        query: Query::Coordinates {
+            node: Some(name.to_owned()),
+        },
+        consistency: Consistency::Stale,
+        min_index: None,
+        wait: Duration::ZERO,
+    };
+    if let Answer::Coordinates(stored) = node.read(read).await?.answer
+        && stored.iter().all(|(_, stored)| has_moved(stored, &own))
+    {
+        node.apply(Command::SetCoordinates(vec![(name.to_owned(), own)]))
+            .await?;
+    }
+    Ok(())
+}
+
+fn has_moved(stored: &Coordinate, own: &Coordinate) -> bool {
+    stored.shift(own) > MOVE_MIN.max(MOVE_SHARE * own.shift(&Coordinate::initial()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jitter_is_not_written_and_a_move_is() {
+        let at = |(x_ms, height_ms): (f64, f64)| {
+            let mut it = Coordinate::initial();
+            (it.vec[0].0, it.height.0) = (x_ms / 1e3, height_ms / 1e3);
+            it
+        };
+        for (stored, own, expected) in [
+            ((0.1, 0.1), (0.2, 0.2), false),
+            ((0.1, 0.1), (0.5, 0.1), true),
+            ((0.1, 0.1), (0.1, 0.5), true),
+            ((20.0, 0.1), (22.0, 0.1), false),
+            ((20.0, 0.1), (30.0, 0.1), true),
+        ] {
+            assert_eq!(has_moved(&at(stored), &at(own)), expected, "{own:?}");
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! `keyring`: lists and rotates the gossip keys of all members.
+
+use std::convert::Infallible;
+use std::fmt;
+
+use reqwest::Method;
+
+use super::connect::AgentOptions;
+use super::{Failure, World};
+use crate::http::{Client, ClientError, KeyringJson};
+
+const PATH: &str = "/v1/operator/keyring";
+
+/// List and rotate the keys that encrypt gossip
+///
+/// To rotate: install a key from `quorate keygen`, use it, then remove the old one. A change is made
+/// only if it is possible on all live members.
+#[derive(Debug, clap::Args)]
+pub(super) struct Keyring {
+    /// Let all members accept this key
+    #[arg(long, value_name = "KEY")]
+    install: Option<Secret>,
+
+    /// Let all members encrypt with this installed key
+    #[arg(long = "use", value_name = "KEY")]
+    primary: Option<Secret>,
+
+    /// Remove this key, which must not be the primary one, from all members
+    #[arg(long, value_name = "KEY")]
+    remove: Option<Secret>,
+
+    /// List the keys, and how many members have each
+    #[arg(long)]
+    list: bool,
+
+    /// List the keys with which members encrypt
+    #[arg(long)]
+    list_primary: bool,
+
+    /// With -list, leave out the section WAN, which counts the servers
+    #[arg(long)]
+    local_only: bool,
+
+    /// 0 to 5; has no effect, because members answer over TCP
+    #[arg(
+        long,
+        value_name = "N",
+        default_value = "0",
+        allow_negative_numbers = true
+    )]
+    relay_factor: i64,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+/// A key as it was typed, hidden from `Debug`.
+#[derive(Clone)]
+struct Secret(String);
+
+impl std::str::FromStr for Secret {
+    type Err = Infallible;
+
+    fn from_str(text: &str) -> Result<Self, Infallible> {
+        Ok(Self(text.to_owned()))
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("hidden")
+    }
+}
+
+impl Keyring {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let changes = [
+            (&self.install, Method::POST, "Installing new"),
+            (&self.primary, Method::PUT, "Changing primary"),
+            (&self.remove, Method::DELETE, "Removing"),
+        ];
+        let mut changes = changes.into_iter().filter(|(key, ..)| key.is_some());
+        self.check(changes.clone().count())?;
+        let client = self.agent.client(&world.env)?;
+        let done = if let Some((Some(Secret(key)), method, doing)) = changes.next() {
+            world
+                .out
+                .line(format!("==> {doing} gossip encryption key..."));
+            let body = serde_json::json!({ "Key": key }).to_string();
+            client.request(method, PATH, body.into()).await.map(drop)
+        } else {
+            self.print(&client, world).await
+        };
+        done.map_err(|error| Failure::new(format!("error: {error}")))
+    }
+
+    fn check(&self, changes: usize) -> Result<(), Failure> {
+        let text = match changes + usize::from(self.list) + usize::from(self.list_primary) {
+            0 => {
+                return Err(Failure::misuse(
+                    "One of -install, -use, -remove, -list and -list-primary is required",
+                ));
+            }
+            2.. => "Only a single action is allowed",
+            _ if !(0..=5).contains(&self.relay_factor) => {
+                "Error parsing relay factor: Relay factor must be in range: [0, 5]"
+            }
+            _ if self.local_only && !self.list => {
+                "Error validating local-only: local-only can only be set for list requests"
+            }
+            _ => return Ok(()),
+        };
+        Err(Failure::new(text))
+    }
+
+    async fn print(&self, client: &Client, world: &mut World) -> Result<(), ClientError> {
+        let (out, which) = (&mut world.out, if self.list { "" } else { "primary " });
+        out.line(format!("==> Gathering installed {which}encryption keys..."));
+        let local = self.local_only.then_some(("local-only", "true"));
+        let pools: Vec<KeyringJson> = client.get(PATH, "", local.as_slice()).await?.json()?;
+        for pool in pools {
+            let lan = format!("{} (LAN):", pool.datacenter);
+            out.line("");
+            out.line(if pool.wan { "WAN:" } else { &lan });
+            let keys = if self.list {
+                pool.keys
+            } else {
+                pool.primary_keys
+            };
+            for (key, count) in keys {
+                out.line(format!("  {key} [{count}/{}]", pool.num_nodes));
+            }
+        }
+        Ok(())
+    }
+}

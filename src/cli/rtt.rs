@@ -1,0 +1,94 @@
+//! `rtt`: estimates the round-trip time between two nodes from their network coordinates.
+
+use serde::Deserialize;
+
+use super::connect::AgentOptions;
+use super::{Failure, World};
+use crate::http::{Client, ClientError, NodeCoordinateJson, SelfJson};
+use crate::types::Coordinate;
+
+/// Estimate the round-trip time between two nodes
+///
+/// A node has a coordinate about ten seconds after its start, later in a large cluster.
+#[derive(Debug, clap::Args)]
+pub(super) struct Rtt {
+    /// One or two node names [default for the second: the agent's]
+    #[arg(value_name = "NODE")]
+    nodes: Vec<String>,
+
+    /// Compare servers, named as NODE.DATACENTER
+    #[arg(long)]
+    wan: bool,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Area {
+    datacenter: String,
+    coordinates: Vec<NodeCoordinateJson>,
+}
+
+impl Rtt {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let ([first] | [first, _]) = self.nodes.as_slice() else {
+            return Err(Failure::misuse("One or two node names must be specified"));
+        };
+        if self.wan && !self.nodes.iter().all(|name| name.contains('.')) {
+            let text = "Node names must be specified as <node name>.<datacenter> with -wan";
+            return Err(Failure::new(text));
+        }
+        let failed = |what| move |error| Failure::new(format!("{what}: {error}"));
+        let client = self.agent.client(&world.env)?;
+        let second = self.second(&client).await;
+        let second = second.map_err(failed("Unable to look up agent info"))?;
+        let known = self.coordinates(&client).await;
+        let known = known.map_err(failed("Error getting coordinates"))?;
+        let find = |name: &str| {
+            let found = known.iter().find(|it| it.node.eq_ignore_ascii_case(name));
+            let missing = || Failure::new(format!("Could not find a coordinate for node {name:?}"));
+            found
+                .map(|it| Coordinate::from(&it.coord))
+                .ok_or_else(missing)
+        };
+        let Some(rtt) = find(first)?.distance(&find(&second)?) else {
+            return Err(Failure::new("The two coordinates cannot be compared"));
+        };
+        let (ms, pool) = (
+            rtt.as_secs_f64() * 1e3,
+            if self.wan { "WAN" } else { "LAN" },
+        );
+        world.out.line(format!(
+            "Estimated {first} <-> {second} rtt: {ms:.3} ms (using {pool} coordinates)"
+        ));
+        Ok(())
+    }
+
+    async fn second(&self, client: &Client) -> Result<String, ClientError> {
+        if let Some(name) = self.nodes.get(1) {
+            return Ok(name.clone());
+        }
+        let SelfJson { config, .. } = client.get("/v1/agent/self", "", &[]).await?.json()?;
+        if self.wan {
+            return Ok(format!("{}.{}", config.node_name, config.datacenter));
+        }
+        Ok(config.node_name)
+    }
+
+    async fn coordinates(&self, client: &Client) -> Result<Vec<NodeCoordinateJson>, ClientError> {
+        if !self.wan {
+            return client.get("/v1/coordinate/nodes", "", &[]).await?.json();
+        }
+        let got = client.get("/v1/coordinate/datacenters", "", &[]).await?;
+        let mut servers = Vec::new();
+        for area in got.json::<Vec<Area>>()? {
+            for mut server in area.coordinates {
+                server.node = format!("{}.{}", server.node, area.datacenter);
+                servers.push(server);
+            }
+        }
+        Ok(servers)
+    }
+}

@@ -1,0 +1,116 @@
+//! `/v1/operator/keyring`: lists, installs, uses and removes gossip keys on all members.
+
+use std::collections::BTreeMap;
+
+use axum::http::Method;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+use crate::config::{GossipKey, parse_switch};
+use crate::gossip::{Key, KeyChange, MemberKeys};
+use crate::http::ask::Ask;
+use crate::http::endpoint::Behind;
+use crate::http::reply::{Refusal, Reply};
+
+/// The keys of one gossip pool, in base64, with the number of members that have each.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct KeyringJson {
+    #[serde(rename = "WAN")]
+    pub(crate) wan: bool,
+    pub(crate) datacenter: String,
+    segment: String,
+    pub(crate) keys: BTreeMap<String, usize>,
+    pub(crate) primary_keys: BTreeMap<String, usize>,
+    pub(crate) num_nodes: usize,
+}
+
+pub(in crate::http) fn serve(
+    behind: Behind,
+    ask: Ask,
+) -> BoxFuture<'static, Result<Reply, Refusal>> {
+    async move {
+        let is_local = check_params(&ask)?;
+        let change = match ask.method {
+            Method::POST => KeyChange::Install,
+            Method::PUT => KeyChange::Use,
+            Method::DELETE => KeyChange::Remove,
+            _ => {
+                let members = operate(&behind, None).await?;
+                let wan = (!is_local).then(|| pool(&members, true));
+                let pools: Vec<_> = wan.into_iter().chain([pool(&members, false)]).collect();
+                return Reply::json(&ask.params, &pools);
+            }
+        };
+        let key = GossipKey::parse(&ask.into_object().await?.text("Key")?);
+        let key = key.map_err(|why| Refusal::bad(format!("Key {why}")))?;
+        let key = Key::new(key.as_bytes()).map_err(|error| Refusal::decode(&error))?;
+        operate(&behind, Some(change(key))).await?;
+        Ok(Reply::empty())
+    }
+    .boxed()
+}
+
+/// Returns `local-only`. `relay-factor` has no effect, because members answer over TCP.
+fn check_params(ask: &Ask) -> Result<bool, Refusal> {
+    let relay = ask.params.filled("relay-factor").unwrap_or("0");
+    if !matches!(relay.parse(), Ok(0..=5_u8)) {
+        let text = "Invalid relay-factor: Relay factor must be in range: [0, 5]";
+        return Err(Refusal::bad(text));
+    }
+    let text = match parse_switch(ask.params.filled("local-only").unwrap_or("false")) {
+        None => "Error parsing local-only: write true or false",
+        Some(true) if ask.method != Method::GET => {
+            "Invalid use of local-only: local-only can only be set for list requests"
+        }
+        Some(is_local) => return Ok(is_local),
+    };
+    Err(Refusal::bad(text))
+}
+
+/// Fails with a line for each member on which the operation failed.
+async fn operate(behind: &Behind, change: Option<KeyChange>) -> Result<Vec<MemberKeys>, Refusal> {
+    let members = behind.node.keyring(change).await;
+    let Some(first) = members.first() else {
+        return Err(Refusal::failed("this agent knows no live members"));
+    };
+    let line = |it: &MemberKeys| {
+        Some(format!(
+            "\n\t* {}: {}",
+            it.member.name,
+            it.keys.as_ref().err()?
+        ))
+    };
+    let lines: Vec<String> = members.iter().filter_map(line).collect();
+    if lines.is_empty() {
+        return Ok(members);
+    }
+    let (datacenter, failed, all) = (&first.member.datacenter, lines.len(), members.len());
+    let summary = format!("{datacenter} (LAN) error: {failed}/{all} nodes reported failure");
+    Err(Refusal::failed(summary + &lines.concat()))
+}
+
+/// Counts the keys. Clients expect a WAN pool, which in Consul consists of the servers.
+fn pool(members: &[MemberKeys], wan: bool) -> KeyringJson {
+    let datacenter = members.first().map(|it| it.member.datacenter.to_string());
+    let mut pool = KeyringJson {
+        wan,
+        datacenter: datacenter.unwrap_or_default(),
+        ..KeyringJson::default()
+    };
+    let text = |key: &Key| STANDARD.encode(key.secret());
+    let members = members
+        .iter()
+        .filter(|it| !wan || it.member.server().is_some());
+    for keys in members.flat_map(|it| &it.keys) {
+        pool.num_nodes += 1;
+        *pool.primary_keys.entry(text(keys.own())).or_default() += 1;
+        for key in keys.all() {
+            *pool.keys.entry(text(key)).or_default() += 1;
+        }
+    }
+    pool
+}
