@@ -47,7 +47,7 @@ pub enum GossipError {
         /// The I/O error.
         source: io::Error,
     },
-    /// A step took longer than the exchange may.
+    /// The exchange timed out.
     #[error("{step} {addr} took too long")]
     Timeout {
         /// The address.

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Announcement, NodeId};
 
-/// A period of uninterrupted membership. A new life begins at each restart, and when a process
-/// rejoins after it was declared down. A later life compares as greater.
+/// A *life* is a period of uninterrupted membership. A new life begins at each restart, and when a
+/// process rejoins after it was declared down. A later life compares as greater.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

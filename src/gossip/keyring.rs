@@ -25,7 +25,8 @@ pub(crate) trait KeyringFile: fmt::Debug + Send {
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
 }
 
-/// What is known of both sources. Methods that take `&mut self` may block on the disk.
+/// The state of the configured keys and of the stored keyring. Methods that take `&mut self` may
+/// block on the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Keyring {
     configured: Vec<Fingerprint>,

@@ -1,4 +1,5 @@
-//! The clusters that a blank agent has met. If there are two, it joins neither.
+//! The clusters that a blank agent (one without a cluster id) has met. If there are two, it joins
+//! neither.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -83,7 +83,7 @@ impl Admission {
         self.was_ambiguous
     }
 
-    /// The clusters that a blank agent has met, deferred, or holds a claim of.
+    /// The clusters that a blank agent knows from push/pulls, deferred lists and waiting claims.
     pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
         if table.list.own().cluster.is_some() {
             return BTreeSet::new();

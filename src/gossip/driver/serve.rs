@@ -57,7 +57,8 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
                 .await
                 .ok()
         };
-        // The mismatch is logged here; whether the caller stays to read it is its own matter.
+        // The mismatch is already logged here, so it does not matter whether the caller reads the
+        // answer.
         let _drained = timeout(DRAIN_DEADLINE, rejecting).await;
     }
 }

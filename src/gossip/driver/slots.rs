@@ -13,10 +13,11 @@ use tokio::task::AbortHandle;
 /// How many connections are served at once.
 const SERVED_MAX: usize = 64;
 
-/// How many streams may be silent. Chosen: four times those that are served, and few descriptors.
+/// How many connections may be waiting to send their header: four times the number served at once,
+/// which still takes few file descriptors.
 const SILENT_MAX: usize = 256;
 
-/// How many streams there may be at all.
+/// The limit on all accepted connections.
 pub(super) const STREAMS_MAX: usize = SILENT_MAX + 2 * SERVED_MAX;
 
 /// The connections of one listener.

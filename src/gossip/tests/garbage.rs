@@ -12,7 +12,7 @@ async fn send_stream(agent: &Gossip, bytes: &[u8]) {
     stream.write_all(bytes).await.unwrap();
     stream.shutdown().await.unwrap();
     let mut answer = Vec::new();
-    // A reset is as good as an end.
+    // A reset counts as a close.
     drop(
         timeout(DEADLINE, stream.read_to_end(&mut answer))
             .await

@@ -16,7 +16,7 @@ async fn pool(count: u16) -> Vec<Gossip> {
     agents
 }
 
-/// Notes every status that a member is seen in, until the last one is the given.
+/// Records each status of a member until it reaches the given status.
 fn statuses(
     gossip: &Gossip,
     name: &'static str,
@@ -181,7 +181,7 @@ async fn an_agent_that_has_the_address_of_a_suspect_now_is_not_drawn_into_its_cl
         ..config(announcement("blank", 3))
     })
     .unwrap();
-    // It is called and asked at the address that the blank agent has now.
+    // The old member is probed at the address that the blank agent has now.
     until_status(&asker, "s2", MemberStatus::Failed).await;
     assert_eq!(alive(&blank.members()), ["blank"]);
     assert_eq!(alive(&asker.members()), ["s1"]);

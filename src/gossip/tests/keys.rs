@@ -1,8 +1,8 @@
-//! Streams between agents whose keys are not the same, as in the middle of a change.
+//! TCP exchanges between agents with different keys, as during a key rotation.
 
 use super::*;
 
-/// Joins an agent with some keys to one with others, and gives both.
+/// Starts two agents with these keys and joins them. Returns both, and the error if any.
 async fn meet(from: Keys, to: Keys) -> (Gossip, Gossip, Option<String>) {
     let make = |keys, name, number| {
         let config = config(announcement(name, number));

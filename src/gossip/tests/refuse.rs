@@ -1,4 +1,4 @@
-//! Agents that must not meet.
+//! Agents that must refuse each other.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -6,7 +6,7 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::gossip::{GossipError, RefusedBy};
 
-/// Joins one to another, which must be refused, and gives the conflict that both report.
+/// Asserts that a join is refused, and returns the conflict that both agents report.
 async fn refused(from: &Gossip, to: &Gossip) -> ConflictKind {
     let mut report = from.join(&[to.local_addr()]).await;
     assert!(report.contacted.is_empty());
@@ -130,7 +130,7 @@ async fn an_agent_and_the_third_that_its_twin_went_to_both_hear_of_it() {
     let conflict = until_conflict(&first, ConflictKind::NodeId).await.conflict;
     assert_eq!(conflict.theirs.addr, twin.local_addr());
     assert_eq!(conflict.refused_by, None);
-    // Once the first has answered for itself, the twin knows that both live.
+    // Once the original refuses it directly, the duplicate knows that both are running.
     until_told(&twin, RefusedBy::Other).await;
     assert_eq!(alive(&third.members()), ["s1", "s3"]);
     assert_eq!(third.members()[0].says.gossip_addr, first.local_addr());

@@ -13,8 +13,7 @@ use crate::types::{Announcement, NodeId};
 /// most 220 bytes.
 const RECORD_BYTES_MAX: usize = 1_100;
 
-/// The longest version of a program in bytes. Chosen: several times as long as a version of Cargo's
-/// with a suffix.
+/// The longest version string in bytes: several times the length of a Cargo version with a suffix.
 const BUILD_BYTES_MAX: usize = 64;
 
 /// Why a member leaves.

@@ -1,4 +1,4 @@
-//! Finding failures, and finding none where there are none.
+//! Failures are detected, and live members are not declared failed.
 
 use super::*;
 use crate::gossip::wire::{Intent, IntentKind};
@@ -129,13 +129,13 @@ fn a_member_that_was_only_cut_off_returns_without_a_restart() {
     });
     assert_eq!(world.status(2, "s3"), Some(MemberStatus::Left));
     world.cut.clear();
-    // Left members are not looked for; the one that was cut off looks for the others.
+    // Agents do not reconnect to members that left, so the isolated agent has to contact them.
     assert!(
         world
             .until(Duration::from_secs(20), World::all_see_all)
             .is_some()
     );
-    // The forced leave was about the life before.
+    // The forced leave no longer applies after the member has rejoined.
     world.kill(3);
     world.pass(Duration::from_secs(20));
     assert_eq!(world.status(1, "s3"), Some(MemberStatus::Failed));

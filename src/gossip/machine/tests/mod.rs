@@ -19,10 +19,10 @@ use crate::gossip::testing::says;
 use crate::gossip::wire::{Message, News};
 use crate::types::{MemberStatus, NodeId};
 
-/// How an answer is taken.
+/// A handler for the answer to a push/pull.
 type Take = fn(PushPull<'_>, SocketAddr, Message) -> Result<Partner, GossipError>;
 
-/// Machines by address, and what lies between them.
+/// State machines by address, and the network between them.
 struct World {
     now: Instant,
     machines: BTreeMap<SocketAddr, Machine>,
@@ -243,7 +243,7 @@ impl World {
         self.swap(from, to, |it, addr, answer| it.take_answer(addr, answer))
     }
 
-    /// A push/pull, with everything in it going through its bytes.
+    /// A push/pull whose messages are encoded and parsed as on the wire.
     fn swap(&mut self, from: SocketAddr, to: SocketAddr, take: Take) -> Result<Partner, String> {
         let now = self.now;
         if self.cut.contains(&(from, to)) || !self.machines.contains_key(&to) {

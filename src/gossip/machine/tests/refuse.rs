@@ -101,7 +101,7 @@ fn a_blank_agent_is_not_made_ambiguous_by_a_datagram_for_the_previous_owner_of_i
     assert_eq!(world.status(9, "z"), None);
 }
 
-/// `z` is blank and still hears its sources; `s1` is of cluster 1, `f` of 2.
+/// `z` is blank and still waits for its join sources; `s1` is in cluster 1, `f` in cluster 2.
 fn reserved() -> World {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
@@ -244,7 +244,8 @@ fn two_that_met_while_they_were_blank_and_went_to_two_clusters_list_each_other_n
     world.start(says("a", 5));
     world.start(says("b", 6));
     world.exchange(addr(5), addr(6)).unwrap();
-    // What is said next is lost until both have entered: else each would hear of the other cluster.
+    // Drop messages until both have joined their clusters, or each would learn of the other
+    // cluster.
     world.cut(1, 6);
     world.cut(5, 6);
     world.exchange(addr(5), addr(1)).unwrap();

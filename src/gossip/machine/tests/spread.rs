@@ -1,4 +1,4 @@
-//! How fast news goes round, and where it must not go.
+//! How fast news spreads, and which agents it must not reach.
 
 use super::*;
 use crate::gossip::testing::record;
@@ -99,7 +99,7 @@ fn a_member_whose_announcement_was_missed_is_asked_for_it() {
         world.start(says(&format!("s{number}"), number));
     }
     world.exchange(addr(2), addr(1)).unwrap();
-    // The third comes while every datagram to the second is lost.
+    // The third agent joins while all datagrams to the second are lost.
     world.loss_percent = 100;
     world.exchange(addr(3), addr(1)).unwrap();
     world
@@ -135,7 +135,7 @@ fn agents_of_two_clusters_never_meet_through_blank_ones() {
     for (from, to) in [(2, 1), (3, 1), (4, 5), (6, 5)] {
         world.exchange(addr(from), addr(to)).unwrap();
     }
-    // Neither of the blank agents lets the other bring the other cluster near.
+    // The two blank agents refuse each other, because their lists contain different clusters.
     assert!(world.exchange(addr(3), addr(4)).is_err());
     for (number, name, n, to) in [(7, "x3", 1, 1), (8, "y3", 2, 5)] {
         world.start(Announcement {

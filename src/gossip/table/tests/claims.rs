@@ -1,4 +1,4 @@
-//! How long a claim waits, and whose home is asked.
+//! How long a claim waits, and when a member's previous address is checked.
 
 use super::*;
 

@@ -14,7 +14,7 @@ use crate::gossip::identity::Life;
 use crate::gossip::testing::{record, says};
 use crate::types::{ClusterId, RaftId, Role, ServerRole};
 
-/// Long enough to differ from what is kept of those who left.
+/// Differs from `LEFT_KEPT`, so that tests can tell the two timeouts apart.
 const FAILED_KEPT: Duration = Duration::from_hours(72);
 
 fn table() -> Table {
@@ -189,7 +189,7 @@ fn the_failed_and_the_left_are_kept_for_their_time() {
         table.reap();
         assert_eq!(table.list.members().len(), 1);
 
-        // Another agent that hears of it late neither keeps it anew nor brings it back.
+        // An agent that learns of the member late neither restarts its timeout nor revives it.
         let mut other = table_of(says("other", 9), start);
         let record = told
             .into_iter()
@@ -241,7 +241,7 @@ fn an_agent_that_is_about_to_be_forgotten_is_not_kept_by_handing_it_round() {
     let mut table = table_of(says("own", 1), start);
     table.apply(says("a", 2), 0).unwrap();
     down(&mut table, 2);
-    // A moment before its time is over, nobody takes it in any more.
+    // Just before the entry expires, other agents no longer add it.
     let now = start + FAILED_KEPT - Duration::from_millis(10);
     table.set_now(now);
     let told = table

@@ -204,7 +204,7 @@ pub(crate) async fn read_header<R: AsyncRead + Unpin>(
     Header::parse(bytes)
 }
 
-/// Reads the message behind a header.
+/// Reads the message after a header.
 pub(crate) async fn read_body<R: AsyncRead + Unpin>(
     stream: &mut R,
     header: Header,

@@ -1,6 +1,5 @@
-//! A crowd of machines on a network with latency, loss, cuts, dead hosts and paused processes, in
-//! virtual time. Datagrams and the packets of streams are lost alike; a stream sends what was lost
-//! again, as TCP does.
+//! Many state machines in virtual time, on a network with latency, loss, partitions, dead hosts and
+//! paused processes. Loss affects datagrams and TCP packets alike; TCP retransmits.
 
 mod coordinates;
 mod quality;
@@ -18,17 +17,16 @@ use crate::gossip::wire::Message;
 use crate::types::NodeId;
 use stream::StreamId;
 
-/// How long a packet travels at most. A local network, with something to spare.
+/// The maximum latency of a packet; generous for a local network.
 const LATENCY_MICROS: u64 = 2_000;
 
-/// What a socket of a paused process holds, in datagrams: the default buffer of Linux, with the
-/// memory that each of ours takes there.
+/// How many of our datagrams fit Linux's default socket buffer while a process is paused.
 const SOCKET_HOLDS: usize = 90;
 
 /// How many datagrams a machine reads before its timers run, as in the driver.
 const BURST: usize = 64;
 
-/// How long a new crowd is left alone: news of the joins is at an end then.
+/// How long a new cluster runs before a test, so that news of the joins has finished spreading.
 const QUIET: Duration = Duration::from_secs(4);
 
 /// What happened to the process and the host of an agent.
@@ -84,7 +82,7 @@ fn number(node_id: NodeId) -> u16 {
 }
 
 impl Crowd {
-    /// A crowd that knows each other and has been quiet for a while.
+    /// A cluster whose members all know each other and have no news left to spread.
     fn of(count: u16, seed: u64) -> Self {
         let mut crowd = Self {
             now: Instant::now(),
@@ -136,7 +134,7 @@ impl Crowd {
         self.agents.insert(n, agent);
     }
 
-    /// A step of a machine, and all that it asks for.
+    /// Runs one step of a machine and carries out its effects.
     fn step<T>(&mut self, n: u16, step: impl FnOnce(&mut Machine, Instant) -> T) -> T {
         let now = self.now;
         let agent = self.agents.get_mut(&n).unwrap();
@@ -216,7 +214,7 @@ impl Crowd {
         }
     }
 
-    /// Does the next thing that happens, if it happens until then.
+    /// Runs the next event, if it is due by `end`.
     fn advance(&mut self, end: Instant) -> bool {
         let running = self.agents.iter().filter(|(_, a)| a.life == Life::Runs);
         let wake = running.map(|(n, agent)| (agent.wake, *n)).min();
@@ -245,7 +243,7 @@ impl Crowd {
         while self.advance(end) {}
     }
 
-    /// Lets time pass until it is so, and says how long that took.
+    /// Runs until a condition holds and returns how long that took; `None` after the limit.
     fn until(&mut self, limit: Duration, is_so: impl Fn(&Self) -> bool) -> Option<Duration> {
         let (begin, end) = (self.now, self.now + limit);
         while !is_so(self) {

@@ -9,7 +9,7 @@ const CROWD: u16 = 50;
 
 type Seeds = RangeInclusive<u64>;
 
-/// What came of one figure over all seeds, from the least to the most.
+/// One measurement per seed, in ascending order.
 struct Figures(Vec<Duration>);
 
 impl Figures {
@@ -31,7 +31,7 @@ fn nobody() -> BTreeSet<u16> {
     BTreeSet::new()
 }
 
-/// How long it takes until all see that one is gone.
+/// How long it takes until all agents detect one member's failure.
 fn find(seeds: Seeds, how: Life) -> Figures {
     Figures::of(seeds, |seed| {
         let mut crowd = Crowd::of(CROWD, seed);
@@ -44,7 +44,7 @@ fn find(seeds: Seeds, how: Life) -> Figures {
     })
 }
 
-/// How many were seen as failed by anybody while packets were lost, and nobody was gone.
+/// How many live members any agent declared failed under packet loss.
 fn false_failures(seed: u64, loss_percent: u32, time: Duration) -> usize {
     let mut crowd = Crowd::of(CROWD, seed);
     crowd.loss_percent = loss_percent;
@@ -52,7 +52,7 @@ fn false_failures(seed: u64, loss_percent: u32, time: Duration) -> usize {
     crowd.failed_but(&[]).len()
 }
 
-/// How long it takes after a cut through the middle until all see all again.
+/// How long after an even partition ends until all agents see each other again.
 fn heal(seeds: Seeds, cut_for: Duration) -> Figures {
     Figures::of(seeds, |seed| {
         let mut crowd = Crowd::of(CROWD, seed);
@@ -65,7 +65,7 @@ fn heal(seeds: Seeds, cut_for: Duration) -> Figures {
     })
 }
 
-/// How long it takes until all see a leave as one; nobody may take it for a failure.
+/// How long until all agents see a member as left. No agent may see it as failed.
 fn leave(seeds: Seeds, loss_percent: u32) -> Figures {
     Figures::of(seeds, |seed| {
         let mut crowd = Crowd::of(CROWD, seed);
@@ -133,7 +133,7 @@ fn all_of_fifty_see_within_three_seconds_that_a_process_died() {
 
 #[test]
 fn all_of_fifty_see_within_five_seconds_that_a_host_died() {
-    // By random probes alone, these three take longer.
+    // With random probes alone, these three seeds exceed the limit.
     for seed in [19, 23, 29] {
         find(seed..=seed, Life::HostDown).all_below("host gone", Duration::from_secs(5));
     }

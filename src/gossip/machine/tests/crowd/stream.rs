@@ -1,15 +1,14 @@
-//! Streams of the crowd: a handshake, a question, an answer, each as late as its lost packets
-//! make it.
+//! Simulated TCP exchanges: handshake, request and answer, each delayed by its retransmissions.
 
 use super::*;
 
-/// What the system waits before it sends the first packet of a stream again (Linux).
+/// The retransmission timeout of a SYN on Linux.
 const FIRST_AGAIN: Duration = Duration::from_secs(1);
 
-/// What it waits before it sends data again, on a network as near as this (Linux, `TCP_RTO_MIN`).
+/// The retransmission timeout of data on a local network (Linux's `TCP_RTO_MIN`).
 const DATA_AGAIN: Duration = Duration::from_millis(200);
 
-/// How often it sends the same again before it gives the stream up; far beyond every deadline here.
+/// The most retransmissions of a packet. Together they take far longer than any deadline here.
 const TIMES: u32 = 8;
 
 /// One exchange of lists; the number keeps it apart from others of the same pair.
@@ -84,7 +83,7 @@ impl Crowd {
         self.schedule(patience, step(Doing::End(Check::Silent)));
     }
 
-    /// How long it takes until so many packets came through, one after the other.
+    /// The time to deliver `packets` packets in sequence, including retransmissions.
     fn delay(&mut self, again: Duration, packets: u32) -> Duration {
         let mut total = Duration::ZERO;
         for _ in 0..packets {
