@@ -198,7 +198,7 @@ impl Gossip {
         let until = Instant::now() + wait;
         if let Some(witness) = witness {
             let told = exchange(&self.driver, witness, None, WITNESS_DEADLINE).await;
-            debug!(addr = %witness, is_told = told.is_ok(), "told a member of leaving");
+            debug!(addr = %witness, is_told = told.is_ok(), "notified a member of the leave");
         }
         sleep_until(until).await;
         self.driver.step(Machine::finish_leave);
@@ -277,7 +277,7 @@ impl Gossip {
         };
         for task in running {
             if let Err(error) = task.await {
-                debug!(%error, "gossip task ended badly");
+                debug!(%error, "gossip task failed");
             }
         }
     }

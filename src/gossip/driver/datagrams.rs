@@ -46,7 +46,7 @@ pub(crate) async fn run_datagrams(
                         driver.step(|machine, now| machine.receive(now, from, datagram));
                     }
                     Err(error) => {
-                        debug!(%error, "datagram not received");
+                        debug!(%error, "failed to receive a gossip datagram");
                         sleep(PAUSE).await;
                     }
                 }

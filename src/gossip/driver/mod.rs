@@ -115,7 +115,7 @@ impl Driver {
         }
         for call in effects.calls {
             if self.calls.try_send(call).is_err() {
-                debug!(?call, "push/pull skipped: too many are waiting");
+                debug!("push/pull skipped: too many are waiting");
             }
         }
         for (to, datagram) in effects.datagrams {
@@ -123,7 +123,7 @@ impl Driver {
             match self.socket.send(to, &datagram) {
                 Ok(()) => machine.report.counters.datagrams_sent += 1,
                 Err(error) => {
-                    debug!(addr = %to, %error, "datagram not sent");
+                    debug!(addr = %to, %error, "failed to send a gossip datagram");
                     machine.report.counters.datagrams_unsent += 1;
                 }
             }
