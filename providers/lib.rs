@@ -41,7 +41,7 @@
 //!    addresses of further interfaces with [`Address::spare`]. Report stopped instances too, with
 //!    [`Instance::drop_because`]. The caller chooses by `addr`, `addr_type`, `network`, `port` and
 //!    [`Provider::order`], sorts, removes duplicates, and leaves out instances without a suitable
-//!    address. If the provider itself chose a region or project, name it with [`Seen::searched`],
+//!    address. If the provider itself chose a region or project, name it with [`Io::searched`],
 //!    so that an empty answer can say where was searched.
 //! 6. If a part cannot be read, such as a zone or region, add a [`Seen::gap`] and continue with the
 //!    next one. Give each part its share of the time with [`Rest::within`], so that one that hangs
@@ -126,7 +126,7 @@ mod vultr;
 
 use std::path::PathBuf;
 
-pub use answer::{Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Seen};
+pub use answer::{Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen};
 pub use error::{Kind, ResolveError, Retry};
 pub use grammar::{
     Broken, GrammarError, KEYS_MAX, Mistake, Pairs, Picture, TEXT_BYTES_MAX, is_plain,

@@ -43,7 +43,7 @@ fn shown(outcome: &Result<Answer, ResolveError>) -> String {
                 let what = format!("missing: {}", gap.part);
                 writeln!(text, "{}", chain(&what, &gap.error)).unwrap();
             }
-            if let Some(why) = answer.why_empty() {
+            if let Some(why) = answer.why_empty(&crate::Notes::default()) {
                 writeln!(text, "no address: {why}").unwrap();
             }
         }

@@ -33,8 +33,6 @@ fn choose(provider: &dyn Provider, policy: &AddressPolicy, seen: Seen) -> Answer
     let mut answer = Answer {
         gaps: seen.gaps,
         fresh_for: seen.fresh_for,
-        places: seen.places,
-        steps: seen.steps,
         ..Answer::default()
     };
     for instance in seen.instances {

@@ -85,7 +85,7 @@ impl Provider for Aliyun {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     // The host contains the region, which may first have to be read from the machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
-    let account = Account::find(&rest, Cloud::Alibaba, seen).await?;
+    let account = Account::find(&rest, Cloud::Alibaba).await?;
     let rest = match lookup.query.value("endpoint") {
         Some(_given) => rest,
         None => rest.at(&format!("https://ecs.{}.aliyuncs.com", account.region))?,

@@ -67,7 +67,6 @@ async fn empty(status: u16, code: &str) -> Result<Answer, ResolveError> {
 async fn an_empty_list_for_want_of_a_right_is_an_error() {
     let answer = empty(400, "DryRunOperation").await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
-    assert_eq!(answer.places, [""; 0]);
     let error = empty(403, "Forbidden.RAM").await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied, "{error}");
 }

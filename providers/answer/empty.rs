@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 
 use super::instance::shown;
-use super::{Answer, Fate};
+use super::{Answer, Fate, Notes};
 
 /// The most reasons that are listed, most frequent first. Chosen: they fit on one or two lines.
 const REASONS_MAX: usize = 3;
 
 impl Answer {
     /// Why there is no contact, in a sentence without full stop; `None` if there are contacts.
-    pub fn why_empty(&self) -> Option<String> {
+    pub fn why_empty(&self, notes: &Notes) -> Option<String> {
         if !self.contacts.is_empty() {
             return None;
         }
-        let places = match self.places.as_slice() {
+        let places = match notes.places().as_slice() {
             [] => String::new(),
             places => format!(" in {}", places.join(", ")),
         };
@@ -65,6 +65,12 @@ mod tests {
     use super::super::{Contact, Host, Instance};
     use super::*;
 
+    fn notes() -> Notes {
+        let notes = Notes::default();
+        notes.add_place("project p-1 (from the machine)");
+        notes
+    }
+
     fn answer(dropped: &[(&str, &str)]) -> Answer {
         let seen = dropped.iter().map(|(id, why)| {
             let fate = Fate::Dropped((*why).to_owned());
@@ -72,7 +78,6 @@ mod tests {
         });
         Answer {
             seen: seen.collect(),
-            places: vec!["project p-1 (from the machine)".to_owned()],
             ..Answer::default()
         }
     }
@@ -80,7 +85,7 @@ mod tests {
     #[test]
     fn an_empty_answer_names_the_place_and_the_reasons_most_frequent_first() {
         assert_eq!(
-            answer(&[]).why_empty().as_deref(),
+            answer(&[]).why_empty(&notes()).as_deref(),
             Some("nothing was found in project p-1 (from the machine)")
         );
         let rows = [
@@ -91,7 +96,7 @@ mod tests {
             ("i-5", "is in z-5"),
         ];
         assert_eq!(
-            answer(&rows).why_empty().as_deref(),
+            answer(&rows).why_empty(&notes()).as_deref(),
             Some(
                 "5 found in project p-1 (from the machine), all left out: i-2 has no public_v4 \
                  address (and 1 other); i-5 is in z-5; i-4 is lost; and more"
@@ -105,6 +110,6 @@ mod tests {
         answer
             .contacts
             .push(Contact::new(Host::Name("a".to_owned())));
-        assert_eq!(answer.why_empty(), None);
+        assert_eq!(answer.why_empty(&notes()), None);
     }
 }

@@ -217,19 +217,9 @@ pub struct Seen {
     pub gaps: Vec<Gap>,
     /// How long the results stay valid, if the source says so.
     pub fresh_for: Option<Duration>,
-    /// The places that the provider itself chose to search; see [`Seen::searched`].
-    pub places: Vec<String>,
-    /// Decisions that the provider made; see [`Seen::step`].
-    pub steps: Vec<String>,
 }
 
 impl Seen {
-    /// Records a place that the provider chose because the query names none, and why, such as
-    /// `region eu-west-1 (from the instance)`. It is shown if the answer is empty.
-    pub fn searched(&mut self, place: impl Into<String>) {
-        self.places.push(shown(&place.into()));
-    }
-
     /// Adds an instance.
     pub fn add(&mut self, instance: Instance) {
         self.instances.push(instance);
@@ -239,12 +229,6 @@ impl Seen {
     pub fn gap(&mut self, part: impl Into<String>, error: ResolveError) {
         let part = shown(&part.into());
         self.gaps.push(Gap { part, error });
-    }
-
-    /// Records a decision of the provider, such as `recognised Azure by chassis_asset_tag`. It is
-    /// shown with the answer. Never pass a secret.
-    pub fn step(&mut self, step: impl Into<String>) {
-        self.steps.push(shown(&step.into()));
     }
 
     /// Records how long a part stays valid. The shortest time counts.

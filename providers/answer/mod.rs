@@ -6,6 +6,7 @@
 
 mod empty;
 mod instance;
+mod notes;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,6 +14,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 pub use instance::{Address, AddressKind, Instance, Seen};
+pub use notes::Notes;
 
 use crate::ResolveError;
 
@@ -109,11 +111,6 @@ pub struct Answer {
     /// records. Asking earlier returns the same. `None` if unknown; zero if it may change at any
     /// time.
     pub fresh_for: Option<Duration>,
-    /// The places that the provider itself chose to search, and why, such as `region eu-west-1
-    /// (from the instance)`.
-    pub places: Vec<String>,
-    /// Decisions that the provider made, such as which cloud it recognised.
-    pub steps: Vec<String>,
 }
 
 impl Answer {

@@ -90,7 +90,7 @@ impl Provider for Auto {
         seen: &'a mut Seen,
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
-            let cloud = cloud(lookup, seen).await?;
+            let cloud = cloud(lookup).await?;
             let outcome = siblings(lookup, cloud, seen).await;
             outcome.map_err(|error| error.with("recognised", cloud.title()))
         })
@@ -98,9 +98,9 @@ impl Provider for Auto {
 }
 
 /// The cloud in the query, or else the one that was recognised.
-async fn cloud(lookup: Lookup<'_>, seen: &mut Seen) -> Result<Cloud, ResolveError> {
+async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     if let Some(told) = lookup.query.value("cloud").and_then(Cloud::from_word) {
-        seen.step(format!(
+        lookup.io.step(&format!(
             "takes this machine for one of {}, as it was told",
             told.title()
         ));
@@ -108,7 +108,9 @@ async fn cloud(lookup: Lookup<'_>, seen: &mut Seen) -> Result<Cloud, ResolveErro
     }
     let facts = Facts::read(lookup.io).await;
     if let Some((cloud, sign)) = recognise(&facts) {
-        seen.step(format!("recognised {} by {}", cloud.title(), sign.fact()));
+        lookup
+            .io
+            .step(&format!("recognised {} by {}", cloud.title(), sign.fact()));
         return Ok(cloud);
     }
     let shown = format!("this machine shows no cloud ({})", facts.shown());
@@ -151,7 +153,7 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         }
     };
     let query = ask::query(lookup, cloud, &own, pairs)?;
-    seen.step(format!("asks {query}"));
+    lookup.io.step(&format!("asks {query}"));
     ask::run(lookup, &query, seen).await?;
     // With a tag, this machine need not be among the results: a client searches for servers.
     let must_be_there = tag.is_none() || own.has_tag;

@@ -86,11 +86,12 @@ fn droplets(tags: &str, id: u64) -> Network {
 #[tokio::test]
 async fn a_tag_becomes_an_ordinary_query_that_each_step_shows() {
     let droplet = machine("DigitalOcean");
-    let answer = ask(TAG, &droplets(r#"["role:server"]"#, 1), &droplet).await;
+    let network = droplets(r#"["role:server"]"#, 1);
+    let answer = ask(TAG, &network, &droplet).await;
     let answer = answer.unwrap();
     assert_eq!(shown(&answer), ["10.0.0.1"]);
     assert_eq!(
-        answer.steps,
+        network.notes.steps(),
         [
             "recognised DigitalOcean by sys_vendor",
             "asks provider=digitalocean region=nyc3 tag_name=role:server"
@@ -158,10 +159,11 @@ async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
             .with(&format!("GET {list}"), 200, &page)
     };
     let inside = FakeFiles::default().with("/sys/class/dmi/id/product_name", "Alibaba Cloud ECS");
-    let answer = ask("", &network("i-1"), &inside).await.unwrap();
+    let known = network("i-1");
+    let answer = ask("", &known, &inside).await.unwrap();
     assert_eq!(shown(&answer), ["172.17.0.1"]);
     assert_eq!(
-        answer.steps[1],
+        *known.notes.steps().last().unwrap(),
         "asks provider=aliyun region=cn-hangzhou tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1"
     );
     let error = ask("", &network("i-9"), &inside).await.unwrap_err();

@@ -94,7 +94,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         Settings::from_query(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
     let account = Account::open(&settings, lookup).await?;
     if let Some(origin) = account.origin() {
-        seen.searched(format!(
+        lookup.io.searched(&format!(
             "region {} (from {origin})",
             account.regions().join(", ")
         ));

@@ -81,7 +81,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let door = Door::open(lookup, settings.cloud);
     let Subscriptions { ids, origin } = subscriptions::find(&door.rest().await?).await?;
     if let Some(origin) = origin {
-        seen.searched(format!("subscription {} (from {origin})", ids.join(", ")));
+        lookup
+            .io
+            .searched(&format!("subscription {} (from {origin})", ids.join(", ")));
     }
     // Without credentials no subscription can be read. One error is enough.
     door.log_in().await?;

@@ -74,7 +74,10 @@ async fn one_droplet_without_networks_is_left_out_and_not_the_end_of_the_lookup(
 async fn a_droplet_without_a_region_is_in_none() {
     let answer = two_pages("region=nyc3").await;
     assert_eq!(shown(&answer), ["10.128.192.124"]);
-    let told = two_pages("region=nyc").await.why_empty().unwrap();
+    let told = two_pages("region=nyc")
+        .await
+        .why_empty(&crate::Notes::default())
+        .unwrap();
     assert!(told.contains("is in the region nyc3"), "{told}");
 }
 

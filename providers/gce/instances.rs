@@ -84,7 +84,8 @@ pub(super) async fn read(
     if settings.has_pattern() {
         match zones::wanted(session, settings).await {
             Ok(zones) if zones.len() <= ZONES_MAX => {
-                seen.searched(format!("zones {} (by `zone_pattern`)", zones.join(", ")));
+                let io = session.rest().lookup().io;
+                io.searched(&format!("zones {} (by `zone_pattern`)", zones.join(", ")));
                 return zones::read(session, zones, settings, members, seen).await;
             }
             Err(error) if error.kind() == Kind::Query => return Err(error),

@@ -87,7 +87,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let session = Session::open(lookup).await?;
     let project = session.project();
     if let Some(origin) = project.origin {
-        seen.searched(format!("project {} (from {origin})", project.id));
+        lookup
+            .io
+            .searched(&format!("project {} (from {origin})", project.id));
     }
     let members = match &settings.group {
         Some(group) => Some(groups::members(&session, group, &settings, seen).await?),

@@ -29,6 +29,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use crate::Notes;
+
 /// A boxed future, because methods of trait objects cannot return unnamed types.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -42,6 +44,7 @@ pub struct Io {
     exec: Arc<dyn Exec>,
     multicast: Arc<dyn Multicast>,
     clock: Arc<dyn Clock>,
+    notes: Option<Notes>,
 }
 
 impl Io {
@@ -64,6 +67,7 @@ impl Io {
             exec: Arc::new(FakeExec::default()),
             multicast: Arc::new(multicast::Shut),
             clock: Arc::new(SystemClock),
+            notes: None,
         }
     }
 
@@ -100,6 +104,27 @@ impl Io {
     pub fn with_clock(mut self, clock: impl Clock + 'static) -> Self {
         self.clock = Arc::new(clock);
         self
+    }
+
+    /// Collects what lookups decide by themselves. Without this call it is discarded.
+    #[must_use]
+    pub fn with_notes(mut self, notes: &Notes) -> Self {
+        self.notes = Some(notes.clone());
+        self
+    }
+
+    /// Notes a place that is searched although the query does not name it, with its origin.
+    pub fn searched(&self, place: &str) {
+        if let Some(notes) = &self.notes {
+            notes.add_place(place);
+        }
+    }
+
+    /// Notes a decision of the provider. Never pass a secret.
+    pub fn step(&self, step: &str) {
+        if let Some(notes) = &self.notes {
+            notes.add_step(step);
+        }
     }
 
     /// The environment variables.

@@ -4,7 +4,7 @@
 use serde::Deserialize;
 
 use super::{Cloud, Facts, Metadata, recognise};
-use crate::{Kind, ResolveError, Rest, Secret, Seen};
+use crate::{Kind, ResolveError, Rest, Secret};
 
 /// An access key. A temporary one has a token.
 #[derive(Debug, Clone)]
@@ -49,11 +49,7 @@ const fn paths(cloud: Cloud) -> (&'static str, &'static str) {
 impl Account {
     /// Reads the keys `region`, `access_key_id`, `access_key_secret` and `security_token`, and
     /// takes what is missing from the machine's metadata.
-    pub(crate) async fn find(
-        rest: &Rest<'_>,
-        cloud: Cloud,
-        seen: &mut Seen,
-    ) -> Result<Self, ResolveError> {
+    pub(crate) async fn find(rest: &Rest<'_>, cloud: Cloud) -> Result<Self, ResolveError> {
         let lookup = rest.lookup();
         let given = (lookup.value("region"), pair(rest).await?);
         let (region, pair) = match given {
@@ -72,7 +68,7 @@ impl Account {
                 "`access_key_id` with `access_key_secret`",
             )
         })?;
-        super::searched(lookup, "region", &region, seen);
+        super::searched(lookup, "region", &region);
         Ok(Self { region, pair })
     }
 }

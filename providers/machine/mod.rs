@@ -17,7 +17,7 @@ pub(crate) use facts::Facts;
 pub(crate) use metadata::Metadata;
 pub(crate) use signs::recognise;
 
-use crate::{Lookup, ResolveError, Rest, Seen};
+use crate::{Lookup, ResolveError, Rest};
 
 /// The metadata service, if this machine is in the given cloud. It supplies defaults such as the
 /// region; on other machines these must be configured.
@@ -33,7 +33,7 @@ pub(crate) async fn inside<'a>(
 }
 
 /// Records a place that the query does not name, and where its name came from.
-pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str, seen: &mut Seen) {
+pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
     if lookup.query.value(key).is_some() {
         return;
     }
@@ -41,5 +41,7 @@ pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str, seen: &mut Se
     let variable = variable.filter(|name| lookup.io.environment().value(name).is_some());
     let origin = variable.unwrap_or("the instance");
     let what = key.split('_').next().unwrap_or(key);
-    seen.searched(format!("{what} {place} (from {origin})"));
+    lookup
+        .io
+        .searched(&format!("{what} {place} (from {origin})"));
 }

@@ -8,7 +8,7 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use super::{Cloud, Facts, Metadata, recognise};
 use crate::{
     BoxFuture, Environment, FakeClock, FakeDns, FakeFiles, Http, HttpError, Io, Kind, Limits,
-    Lookup, Query, Reply, Request, Rest,
+    Lookup, Notes, Query, Reply, Request, Rest,
 };
 
 /// A network in which only the given requests are answered. It records all requests.
@@ -16,6 +16,8 @@ use crate::{
 pub(crate) struct Network {
     replies: BTreeMap<String, (u16, String)>,
     asked: Arc<Mutex<Vec<String>>>,
+    /// What its lookups noted.
+    pub(crate) notes: Notes,
 }
 
 impl Network {
@@ -40,6 +42,7 @@ impl Network {
         .with_http(self.clone())
         .with_files(files.clone())
         .with_clock(FakeClock::default())
+        .with_notes(&self.notes)
     }
 }
 

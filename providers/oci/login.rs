@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::sign::{self, Rsa};
 use super::{NAME, principal};
 use crate::machine::{self, Cloud};
-use crate::{FileError, Kind, Lookup, ResolveError, Rest, Seen};
+use crate::{FileError, Kind, Lookup, ResolveError, Rest};
 
 const LOG_IN: &str = "find the credentials";
 
@@ -35,10 +35,7 @@ struct Realm {
 }
 
 /// Opens the API of the region with signed requests. Also returns the compartment to search.
-pub(super) async fn open<'a>(
-    lookup: Lookup<'a>,
-    seen: &mut Seen,
-) -> Result<(Rest<'a>, String), ResolveError> {
+pub(super) async fn open<'a>(lookup: Lookup<'a>) -> Result<(Rest<'a>, String), ResolveError> {
     let rest = Rest::open(lookup, &format!("https://iaas.{DOMAIN}")).await?;
     let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
     let profile = profile(lookup).await?;
@@ -80,7 +77,7 @@ pub(super) async fn open<'a>(
         } else {
             "the login"
         };
-        seen.searched(format!(
+        lookup.io.searched(&format!(
             "compartment {compartment} of {region} (from {origin})"
         ));
     }

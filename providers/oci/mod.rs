@@ -96,7 +96,7 @@ impl Provider for Oracle {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let (rest, compartment) = login::open(lookup, seen).await?;
+    let (rest, compartment) = login::open(lookup).await?;
     let rest = rest.with_judge(reply::judge);
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
     let list = all::<reply::Machine>(&rest, INSTANCES, "instances", &compartment).await?;

@@ -47,7 +47,7 @@ async fn a_users_key_signs_each_request_and_cards_give_the_addresses() {
     assert_eq!(fate(&answer, "server-off"), dropped("is STOPPED"));
     assert_eq!(fate(&answer, "web-1"), dropped("has not the tag"));
     assert_eq!(
-        answer.places,
+        tape.notes.places(),
         ["compartment c of eu-frankfurt-1 (from the login)"]
     );
     let asked = tape.asked();

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::machine::{self, Cloud};
-use crate::{Kind, Lookup, ResolveError, Rest, Secret, Seen};
+use crate::{Kind, Lookup, ResolveError, Rest, Secret};
 
 const LOG_IN: &str = "log in to the identity service";
 
@@ -42,10 +42,7 @@ struct Own {
 }
 
 /// The compute service, with a token.
-pub(super) async fn compute<'a>(
-    lookup: Lookup<'a>,
-    seen: &mut Seen,
-) -> Result<Rest<'a>, ResolveError> {
+pub(super) async fn compute<'a>(lookup: Lookup<'a>) -> Result<Rest<'a>, ResolveError> {
     let given = lookup
         .value("auth_url")
         .or_else(|| lookup.value("endpoint"));
@@ -63,7 +60,7 @@ pub(super) async fn compute<'a>(
     let (identity, secret) = identity(&rest).await?;
     let rest = rest.knowing(&secret);
     let mut auth = json!({"identity": identity});
-    if let Some(scope) = scope(&rest, seen).await? {
+    if let Some(scope) = scope(&rest).await? {
         auth.as_object_mut()
             .map(|auth| auth.insert("scope".to_owned(), scope));
     }
@@ -77,8 +74,10 @@ pub(super) async fn compute<'a>(
     let region = lookup.value("region");
     let (url, region) = endpoint(&rest, issued.token, region.as_deref())?;
     match lookup.value("region") {
-        Some(_told) => machine::searched(lookup, "region", &region, seen),
-        None => seen.searched(format!("region {region} (the only one of the cloud)")),
+        Some(_told) => machine::searched(lookup, "region", &region),
+        None => lookup
+            .io
+            .searched(&format!("region {region} (the only one of the cloud)")),
     }
     Ok(rest.at(&url)?.with_header("x-auth-token", &token))
 }
@@ -116,13 +115,13 @@ async fn identity(rest: &Rest<'_>) -> Result<(Value, Secret), ResolveError> {
 
 /// The project for which the token is requested; `None` for an application credential, which
 /// belongs to one project.
-async fn scope(rest: &Rest<'_>, seen: &mut Seen) -> Result<Option<Value>, ResolveError> {
+async fn scope(rest: &Rest<'_>) -> Result<Option<Value>, ResolveError> {
     let lookup = rest.lookup();
     if lookup.value("application_credential_id").is_some() {
         return Ok(None);
     }
-    let mut by_id = |id: String| {
-        machine::searched(lookup, "project_id", &id, seen);
+    let by_id = |id: String| {
+        machine::searched(lookup, "project_id", &id);
         Some(json!({"project": {"id": id}}))
     };
     if let Some(id) = lookup.value("project_id") {

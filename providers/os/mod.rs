@@ -73,7 +73,7 @@ impl Provider for OpenStack {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let rest = login::compute(lookup, seen).await?;
+    let rest = login::compute(lookup).await?;
     let pair = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
     let mut pages = Pages::new(&rest, OPERATION);
     let first = rest.get(OPERATION, "servers/detail").query("limit", PAGE);

@@ -71,7 +71,7 @@ impl Provider for Scaleway {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("token").await?;
     let rest = Rest::open(lookup, ENDPOINT).await?;
-    let zones = zones(&rest, seen).await?;
+    let zones = zones(&rest).await?;
     let rest = rest.with_header("x-auth-token", &token);
     let share = lookup.limits.deadline / u32::try_from(zones.len()).unwrap_or(1).max(1);
     let mut found = Vec::new();
@@ -101,7 +101,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// The zones of the query, or else those of this machine's region, or else go-discover's default.
-async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveError> {
+async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
     let told = keys::zones(
         lookup.value("zone").as_deref(),
@@ -118,7 +118,9 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
         }
         None => (vec![keys::FIRST.to_owned()], "as no `region` is given"),
     };
-    seen.searched(format!("{} ({origin})", zones.join(", ")));
+    lookup
+        .io
+        .searched(&format!("{} ({origin})", zones.join(", ")));
     Ok(zones)
 }
 

@@ -29,10 +29,8 @@ async fn private_addresses_are_those_of_ipam_or_of_the_old_network() {
     assert_eq!(shown(&found), ["10.70.60.57", "172.16.0.2"]);
     assert_eq!(fate(&found, "server-off"), dropped("is stopped"));
     assert_eq!(fate(&found, "web-1"), dropped("has not the tag"));
-    assert_eq!(found.places, [""; 0]);
     let named = answer("network=2f2f7d29-9934-4285-988f-90b40b449b2c").await;
     assert_eq!(shown(&named), ["172.16.8.2"]);
-    assert_eq!(named.places, ["fr-par-1 (as no `region` is given)"]);
     let public = answer("addr=public_v4,private_v4").await;
     assert_eq!(shown(&public), ["10.70.60.57", "51.15.219.57"]);
 }
@@ -61,6 +59,7 @@ async fn private_networks_that_cannot_be_read_are_a_gap() {
     let found = tape.resolve(QUERY).await.unwrap();
     assert_eq!(shown(&found), ["10.70.60.57"]);
     assert_eq!(parts(&found)[0], "private networks of fr-par");
+    assert_eq!(tape.notes.places(), ["fr-par-1 (as no `region` is given)"]);
     tape.finish();
 }
 
@@ -76,7 +75,7 @@ async fn an_instance_searches_its_own_region() {
     let query = Query::parse(QUERY).unwrap();
     let found = resolve(&query, &network.io(&inside, &[])).await.unwrap();
     assert_eq!(
-        found.places,
+        network.notes.places(),
         ["pl-waw-1, pl-waw-2, pl-waw-3 (of the instance's region)"]
     );
     assert!(found.contacts.is_empty() && found.is_complete());

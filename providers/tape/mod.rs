@@ -35,8 +35,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::{
-    Answer, Clock as _, Environment, FakeClock, FakeDns, FakeFiles, Io, Limits, Query, RealHttp,
-    ResolveError, resolve_within,
+    Answer, Clock as _, Environment, FakeClock, FakeDns, FakeFiles, Io, Limits, Notes, Query,
+    RealHttp, ResolveError, resolve_within,
 };
 
 /// The limits of lookups in these tests, small so that bad replies take no time.
@@ -73,6 +73,8 @@ pub(crate) struct Tape {
     pub(crate) environment: Environment,
     pub(crate) files: FakeFiles,
     pub(crate) limits: Limits,
+    /// What its lookups noted.
+    pub(crate) notes: Notes,
 }
 
 impl Drop for Tape {
@@ -121,6 +123,7 @@ impl Tape {
             environment: Environment::fixed([]),
             files: FakeFiles::default(),
             limits: LIMITS,
+            notes: Notes::default(),
         }
     }
 
@@ -147,6 +150,7 @@ impl Tape {
             .with_http(RealHttp::default())
             .with_files(self.files.clone())
             .with_clock(self.clock.clone())
+            .with_notes(&self.notes)
     }
 
     /// Resolves a query, to which `endpoint=` with this server is added.

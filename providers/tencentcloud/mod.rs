@@ -82,7 +82,7 @@ impl Provider for TencentCloud {
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;
-    let account = Account::find(&rest, Cloud::Tencent, seen).await?;
+    let account = Account::find(&rest, Cloud::Tencent).await?;
     let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
     let rest = rest.signed_by(sign::Tc3(account));
     let tag = format!("tag:{}", lookup.query.value("tag_key").unwrap_or_default());

@@ -28,7 +28,7 @@ async fn both_pages_are_read_and_each_request_is_signed() {
     let answer = tape.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
     assert_eq!(shown(&answer), ["172.16.32.78", "172.16.32.80"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is STOPPED"));
-    assert_eq!(answer.places, [""; 0]);
+    assert_eq!(tape.notes.places(), [""; 0]);
     for asked in tape.asked() {
         let pass = &asked.headers["authorization"];
         assert!(
@@ -74,8 +74,11 @@ async fn region_and_role_are_those_of_the_instance_and_nobody_else_is_asked() {
         .with("POST https://cvm.tencentcloudapi.com/", 200, &only);
     let inside = FakeFiles::default().with("/sys/class/dmi/id/sys_vendor", "Tencent Cloud");
     let query = Query::parse(QUERY).unwrap();
-    let answer = resolve(&query, &network.io(&inside, &[])).await.unwrap();
-    assert_eq!(answer.places, ["region ap-seoul (from the instance)"]);
+    resolve(&query, &network.io(&inside, &[])).await.unwrap();
+    assert_eq!(
+        network.notes.places(),
+        ["region ap-seoul (from the instance)"]
+    );
     let last = network.asked().pop().unwrap();
     assert!(last.contains("x-tc-token=tok"), "{last}");
 

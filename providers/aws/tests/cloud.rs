@@ -99,6 +99,7 @@ pub(super) struct Cloud {
     play: Arc<Script>,
     asked: Arc<Mutex<Vec<Asked>>>,
     pub(super) files: FakeFiles,
+    pub(super) notes: crate::Notes,
 }
 
 impl fmt::Debug for Cloud {
@@ -113,6 +114,7 @@ impl Cloud {
             play: Arc::new(play),
             asked: Arc::default(),
             files: FakeFiles::default(),
+            notes: crate::Notes::default(),
         }
     }
 
@@ -148,6 +150,7 @@ impl Cloud {
         let io = Io::new(environment, FakeDns::default())
             .with_http(self.clone())
             .with_files(self.files.clone())
+            .with_notes(&self.notes)
             .with_clock(RuntimeClock::start());
         resolve_within(&query, &io, &Limits::default()).await
     }

@@ -180,8 +180,8 @@ async fn an_instance_without_the_wanted_address_is_left_out_and_alone_the_answer
     ec2.set_instances(vec![two]);
     let answer = ask(&ec2, "addr_type=public_v4").await.unwrap();
     assert!(answer.is_complete() && answer.contacts.is_empty());
-    let told = answer.why_empty().unwrap();
-    let wanted = "1 found in region eu-west-1 (from AWS_REGION), all left out: \
+    let told = answer.why_empty(&crate::Notes::default()).unwrap();
+    let wanted = "1 found, all left out: \
                   i-2 has no public_v4 address, which `addr_type` asks for";
     assert_eq!(told, wanted);
 }

@@ -157,12 +157,14 @@ async fn the_region_of_the_task_goes_before_that_of_a_variable() {
         (&variables[..], "eu-west-3", "the ECS task"),
         (&variables[..3], "eu-west-2", "AWS_REGION"),
     ] {
+        let mut cloud = cloud.clone();
+        cloud.notes = crate::Notes::default();
         let answer = cloud.ask_with(variables, "").await.unwrap();
         let asked = cloud.asked();
         let host = format!("ec2.{region}.amazonaws.com");
         assert_eq!(asked.last().unwrap().host(), host);
         let told = format!("nothing was found in region {region} (from {origin})");
-        assert_eq!(answer.why_empty(), Some(told));
+        assert_eq!(answer.why_empty(&cloud.notes), Some(told));
     }
 }
 

@@ -377,7 +377,7 @@ async fn the_subscription_may_come_from_the_environment_or_the_machine() {
     let tape = at_home(Tape::play(takes).await);
     let answer = tape.resolve(&short).await.unwrap();
     let told = format!("nothing was found in subscription {SUBSCRIPTION} (from the machine)");
-    assert_eq!(answer.why_empty(), Some(told));
+    assert_eq!(answer.why_empty(&tape.notes), Some(told));
     tape.finish();
 
     let tape = at_home(Tape::play([of_machine().status(400)]).await);

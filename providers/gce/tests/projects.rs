@@ -19,8 +19,9 @@ async fn asked(takes: Vec<Take>, variables: &[(&str, &str)], keys: &str) -> Stri
         .with_files(FakeFiles::default().with("/key.json", KEY_FILE))
         .with_variables(&all);
     let answer = tape.resolve(&format!("{QUERY} {keys}")).await.unwrap();
+    let why = answer.why_empty(&tape.notes).unwrap();
     tape.finish();
-    answer.why_empty().unwrap()
+    why
 }
 
 /// No metadata server, but another service at its address.

@@ -55,7 +55,7 @@ async fn only_the_zones_of_a_pattern_are_read() {
     let tape = machine([zones(&FOUR), zone("us-east1-b").json(&page(None))]).await;
     let answer = tape.resolve(&query).await.unwrap();
     assert_eq!(
-        answer.why_empty().unwrap(),
+        answer.why_empty(&tape.notes).unwrap(),
         "nothing was found in project my-project-1 (from the machine), zones us-east1-b (by `zone_pattern`)"
     );
 }
@@ -102,7 +102,7 @@ async fn many_zones_or_no_right_to_list_them_take_one_call_and_tell_what_the_pat
         let tape = machine([first, list().json(TWO_ZONES)]).await;
         let query = format!("{QUERY} zone_pattern=asia-.*");
         let answer = tape.resolve(&query).await.unwrap();
-        let told = answer.why_empty().unwrap();
+        let told = answer.why_empty(&tape.notes).unwrap();
         let why = "is in europe-west1-b, which `zone_pattern` leaves out (and 1 other)";
         assert!(
             told.starts_with("3 found in project") && told.contains(why),

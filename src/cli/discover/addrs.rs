@@ -38,7 +38,7 @@ pub(super) async fn run(
                     lookups.tell_problems(&ended, world);
                 }
             } else {
-                failure = Some(problems(ended.text, &ended.outcome).join("\n"));
+                failure = Some(problems(&ended).join("\n"));
             }
         })
         .await;

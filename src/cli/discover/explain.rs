@@ -1,13 +1,19 @@
 //! Explains why each instance was used or left out.
 
-use quorate_providers::{Answer, Fate, Instance};
+use quorate_providers::{Fate, Instance};
+
+use super::lookups::{Ended, Outcome};
 
 /// One line for each decision of the provider and each instance, in the provider's order, and a
 /// summary.
-pub(super) fn lines(answer: &Answer) -> Vec<String> {
-    let steps = answer.steps.iter().map(|step| format!("step: {step}"));
-    let places = answer.places.iter();
+pub(super) fn lines(ended: &Ended<'_>) -> Vec<String> {
+    let steps = ended.notes.steps().into_iter();
+    let steps = steps.map(|step| format!("step: {step}"));
+    let places = ended.notes.places().into_iter();
     let steps = steps.chain(places.map(|place| format!("searched: {place}")));
+    let Outcome::Answered(answer) = &ended.outcome else {
+        return steps.collect();
+    };
     let instances = answer.seen.iter();
     let instances = instances.map(|(instance, fate)| line(instance, fate));
     let mut lines: Vec<String> = steps.chain(instances).collect();

@@ -37,7 +37,7 @@ pub(super) async fn print(lookups: Lookups<'_>, is_explained: bool, world: &mut 
     });
     if is_explained && let Some(object) = object.as_object_mut() {
         object.insert("instances".to_owned(), instances(&all).into());
-        let steps = answers(&all).flat_map(|(_, answer)| answer.steps.clone());
+        let steps = all.iter().flat_map(|ended| ended.notes.steps());
         object.insert("steps".to_owned(), steps.collect());
     }
     world.out.line(format!("{object:#}"));

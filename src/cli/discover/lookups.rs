@@ -6,7 +6,9 @@ use std::future::Future;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quorate_providers::{Answer, Io, Limits, Query, QueryError, ResolveError, resolve_within};
+use quorate_providers::{
+    Answer, Io, Limits, Notes, Query, QueryError, ResolveError, resolve_within,
+};
 
 use super::{Count, World, chain, explain, refusal};
 
@@ -29,6 +31,7 @@ pub(super) struct Ended<'a> {
     /// The given string.
     pub(super) text: &'a str,
     pub(super) outcome: Outcome,
+    pub(super) notes: Notes,
 }
 
 impl Ended<'_> {
@@ -69,11 +72,12 @@ impl<'a> Lookups<'a> {
     }
 
     fn one(&self, index: usize, text: &'a str) -> impl Future<Output = Ended<'a>> {
-        let (io, limits) = (&self.io, &self.limits);
+        let notes = Notes::default();
+        let (io, limits) = (self.io.clone().with_notes(&notes), &self.limits);
         async move {
             let outcome = match Query::parse(text) {
                 Err(error) => Outcome::Refused(error),
-                Ok(query) => match resolve_within(&query, io, limits).await {
+                Ok(query) => match resolve_within(&query, &io, limits).await {
                     Err(error) => Outcome::Failed(error),
                     Ok(answer) => Outcome::Answered(answer),
                 },
@@ -82,6 +86,7 @@ impl<'a> Lookups<'a> {
                 index,
                 text,
                 outcome,
+                notes,
             }
         }
     }
@@ -93,8 +98,8 @@ impl<'a> Lookups<'a> {
         let mut count = Count::default();
         self.run(|ended| {
             count.add(&ended.outcome);
-            if is_explained && let Outcome::Answered(answer) = &ended.outcome {
-                for line in explain::lines(answer) {
+            if is_explained {
+                for line in explain::lines(&ended) {
                     world.out.problem(self.named(&ended, line));
                 }
             }
@@ -114,7 +119,7 @@ impl<'a> Lookups<'a> {
 
     /// Prints the errors of a result.
     pub(super) fn tell_problems(&self, ended: &Ended<'_>, world: &mut World) {
-        for problem in problems(ended.text, &ended.outcome) {
+        for problem in problems(ended) {
             world.out.problem(self.named(ended, problem));
         }
     }
@@ -143,14 +148,16 @@ impl Count {
 }
 
 /// The errors of a result, each with its causes on separate lines.
-pub(super) fn problems(text: &str, outcome: &Outcome) -> Vec<String> {
-    match outcome {
-        Outcome::Refused(error) => vec![refusal(text, error)],
+pub(super) fn problems(ended: &Ended<'_>) -> Vec<String> {
+    match &ended.outcome {
+        Outcome::Refused(error) => vec![refusal(ended.text, error)],
         Outcome::Failed(error) => vec![chain("Error resolving", error)],
         Outcome::Answered(answer) => {
             let of =
                 |gap: &quorate_providers::Gap| chain(&format!("missing: {}", gap.part), &gap.error);
-            let empty = answer.why_empty().map(|why| format!("no address: {why}"));
+            let empty = answer
+                .why_empty(&ended.notes)
+                .map(|why| format!("no address: {why}"));
             answer.gaps.iter().map(of).chain(empty).collect()
         }
     }

@@ -10,7 +10,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use quorate_providers::{Answer, Contact, DnsError, Host, Io, Kind, Query, ResolveError, Retry};
+use quorate_providers::{
+    Answer, Contact, DnsError, Host, Io, Kind, Notes, Query, ResolveError, Retry,
+};
 use tokio::time::timeout;
 
 use crate::agent::common::chain;
@@ -121,9 +123,9 @@ impl Lookup {
     }
 
     /// Logs what a provider decided by itself, so that an operator can see and copy it.
-    fn tell(&self, query: &Query, answer: &Answer) {
+    fn tell(&self, query: &Query, notes: &Notes) {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        for step in &answer.steps {
+        for step in notes.steps() {
             if told.insert(step.clone()) {
                 tracing::info!(target: "agent", source = %query, step = %step, "join source chose its own settings");
             }
@@ -140,17 +142,17 @@ impl Lookup {
         match source {
             Source::Address(address) => self.address(address).await,
             Source::Query(query) => {
+                let notes = Notes::default();
                 let outcome = if let Some(outcome) = self.paced.recall(query) {
                     outcome
                 } else {
-                    let outcome = quorate_providers::resolve(query, &self.io).await;
-                    if let Ok(answer) = &outcome {
-                        self.tell(query, answer);
-                    }
+                    let io = Io::clone(&self.io).with_notes(&notes);
+                    let outcome = quorate_providers::resolve(query, &io).await;
+                    self.tell(query, &notes);
                     self.paced.keep(query, agents, outcome)
                 };
                 let answer = outcome.map_err(|error| explain(&error))?;
-                self.contacts(answer).await
+                self.contacts(answer, &notes).await
             }
         }
     }
@@ -184,7 +186,8 @@ impl Lookup {
             ..contact
         };
         let contacts = answer.contacts.into_iter().map(with_port).collect();
-        self.contacts(Answer { contacts, ..answer }).await
+        self.contacts(Answer { contacts, ..answer }, &Notes::default())
+            .await
     }
 
     /// The addresses of a name among the contacts, or why they are unknown.
@@ -205,9 +208,9 @@ impl Lookup {
     }
 
     /// Resolves the names among the contacts. A name that cannot be resolved becomes a gap.
-    async fn contacts(&self, answer: Answer) -> Result<Listed, Unresolved> {
+    async fn contacts(&self, answer: Answer, notes: &Notes) -> Result<Listed, Unresolved> {
         let text = text(&answer);
-        let why_empty = answer.why_empty();
+        let why_empty = answer.why_empty(notes);
         let mut is_complete = answer.is_complete();
         let mut gaps: Vec<Gap> = answer
             .gaps

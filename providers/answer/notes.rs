@@ -1,0 +1,40 @@
+//! What a lookup decided by itself, kept for the person who reads its result.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::instance::shown;
+
+/// Collects where a lookup searched and which steps it took, also if it then fails. Pass a new one
+/// to [`Io::with_notes`](crate::Io::with_notes) for each lookup. Clones share their content.
+#[derive(Debug, Clone, Default)]
+pub struct Notes(Arc<Mutex<Lines>>);
+
+#[derive(Debug, Default)]
+struct Lines {
+    places: Vec<String>,
+    steps: Vec<String>,
+}
+
+impl Notes {
+    /// The places that the query did not name, such as `region eu-west-1 (from the instance)`.
+    pub fn places(&self) -> Vec<String> {
+        self.lines().places.clone()
+    }
+
+    /// The steps in their order, such as `recognised AWS by sys_vendor`. They have no secrets.
+    pub fn steps(&self) -> Vec<String> {
+        self.lines().steps.clone()
+    }
+
+    pub(crate) fn add_place(&self, place: &str) {
+        self.lines().places.push(shown(place));
+    }
+
+    pub(crate) fn add_step(&self, step: &str) {
+        self.lines().steps.push(shown(step));
+    }
+
+    fn lines(&self) -> MutexGuard<'_, Lines> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
