@@ -15,7 +15,7 @@ const HEAD: &str =
 /// A cloud or service: its name, the name of its file if it has one, and its join string.
 type Row = (&'static str, &'static str, &'static str);
 
-const ROWS: [Row; 30] = [
+const ROWS: [Row; 33] = [
     ("any cloud, one group of machines", "auto", "provider=auto"),
     (
         "any cloud, with a tag",
@@ -44,6 +44,11 @@ const ROWS: [Row; 30] = [
         "provider=digitalocean tag_name=role:server",
     ),
     (
+        "Exoscale",
+        "exoscale",
+        "provider=exoscale tag_key=role tag_value=server",
+    ),
+    (
         "Google Cloud",
         "gce",
         "provider=gce label_key=role label_value=server",
@@ -53,6 +58,7 @@ const ROWS: [Row; 30] = [
         "hetzner",
         "provider=hetzner label_selector=\"role=server\"",
     ),
+    ("IBM Cloud VPC", "ibm", "provider=ibm tag_name=role:server"),
     (
         "Kubernetes",
         "k8s",
@@ -94,6 +100,11 @@ const ROWS: [Row; 30] = [
         "Tencent Cloud",
         "tencentcloud",
         "provider=tencentcloud tag_key=role tag_value=server",
+    ),
+    (
+        "UpCloud",
+        "upcloud",
+        "provider=upcloud tag_key=role tag_value=server",
     ),
     (
         "vSphere",

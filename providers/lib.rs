@@ -99,11 +99,13 @@ mod consul;
 mod digitalocean;
 mod dns;
 mod exec;
+mod exoscale;
 mod file;
 #[cfg(feature = "gce")]
 mod gce;
 mod hetzner;
 mod http;
+mod ibm;
 mod k8s;
 mod linode;
 mod mdns;
@@ -121,6 +123,7 @@ mod r#static;
 mod tencentcloud;
 #[cfg(test)]
 mod tests;
+mod upcloud;
 mod vsphere;
 mod vultr;
 
@@ -163,11 +166,13 @@ pub const PROVIDERS: &[&dyn Provider] = &[
     &digitalocean::DigitalOcean,
     &dns::DnsNames,
     &exec::Program,
+    &exoscale::Exoscale,
     &file::FileList,
     #[cfg(feature = "gce")]
     &gce::Gce,
     &hetzner::Hetzner,
     &http::HttpList,
+    &ibm::Ibm,
     &k8s::Kubernetes,
     &linode::Linode,
     &mdns::Mdns,
@@ -179,6 +184,7 @@ pub const PROVIDERS: &[&dyn Provider] = &[
     &srv::Services,
     &r#static::Static,
     &tencentcloud::TencentCloud,
+    &upcloud::UpCloud,
     &vsphere::VSphere,
     &vultr::Vultr,
 ];

@@ -123,6 +123,11 @@ impl Query {
         value.filter(|value| !value.is_empty())
     }
 
+    /// Whether the query has this key, even with an empty value.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.values.contains_key(key)
+    }
+
     /// The key with this name in the provider's tables.
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         let mut keys = self.keys.iter().copied().flatten();
@@ -174,6 +179,10 @@ const ALSO: &[(&str, &str)] = &[
     ("google", "gce"),
     ("hcloud", "hetzner"),
     ("kubernetes", "k8s"),
+    ("openstack", "os"),
+    ("oracle", "oci"),
+    ("ovh", "os"),
+    ("vmware", "vsphere"),
 ];
 
 /// The providers of go-discover, of which this build may lack some. A name in this list is never

@@ -12,16 +12,16 @@ const FIRST: &str = "/?MaxResults=100&RegionId=cn-hangzhou&Tag.1.Key=role&Tag.1.
 
 #[tokio::test]
 async fn both_pages_are_read_and_each_request_is_signed() {
-    let take = |target: &str| {
-        let take = Take::get(target).header("x-acs-action", "DescribeInstances");
-        take.header("x-acs-date", "2026-01-01T00:00:00Z")
+    let request = |target: &str| {
+        let request = Take::get(target).header("x-acs-action", "DescribeInstances");
+        request.header("x-acs-date", "2026-01-01T00:00:00Z")
     };
     let first = "/?MaxResults=100&RegionId=cn-hangzhou&Tag.1.Key=role&Tag.1.Value=server";
     let second = first.replace(
         "&RegionId",
         "&NextToken=caeba0bbb2be03f84eb48b699f0a4883&RegionId",
     );
-    let tape = Tape::play([take(first).json(PAGE_1), take(&second).json(PAGE_2)]).await;
+    let tape = Tape::play([request(first).json(PAGE_1), request(&second).json(PAGE_2)]).await;
     let query = format!("{QUERY} tag_key=role tag_value=server");
     let answer = tape.resolve(&query).await.unwrap();
     assert_eq!(shown(&answer), ["10.80.0.3", "172.17.0.1"]);

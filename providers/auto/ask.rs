@@ -57,7 +57,18 @@ pub(super) async fn run(
             Fate::Dropped(_) => {}
         }
     }
-    outcome.map_err(|error| explain(error, provider))
+    outcome.map_err(|error| {
+        let pause = provider.pace(query).refused;
+        let is_paused = error.is_refused_login() && !pause.is_zero();
+        explain(
+            if is_paused {
+                error.with_pause(pause)
+            } else {
+                error
+            },
+            provider,
+        )
+    })
 }
 
 /// If credentials or permissions are missing, adds which ones are needed.

@@ -10,10 +10,11 @@
 mod ask;
 mod own;
 mod plan;
+mod pod;
 #[cfg(test)]
 mod tests;
 
-use crate::machine::{Cloud, Facts, recognise};
+use crate::machine::{Cloud, Facts, group, recognise};
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, Key, Keys, Kind, Lookup, Provider, Query, QueryError,
     ResolveError, Seen,
@@ -23,7 +24,7 @@ const NAME: &str = "auto";
 
 const ABOUT: About = About {
     finds: "the machines of this machine's own group, or those with a tag, in the cloud that it is in",
-    credentials: "those of the cloud's own provider: the machine's identity in AWS, Azure, Google Cloud, Kubernetes, Oracle, Alibaba and Tencent; elsewhere a token, by that provider's variable",
+    credentials: "those of the cloud's own provider: the machine's identity in AWS, Azure, Google Cloud, Kubernetes, Oracle, Alibaba, Tencent and IBM; elsewhere a token, by that provider's variable",
     permissions: "those of the cloud's own provider",
     link: "",
 };
@@ -47,6 +48,9 @@ const KEYS: &[Key] = &[
         "linode",
         "scaleway",
         "vultr",
+        "exoscale",
+        "upcloud",
+        "ibm",
         "os",
     ]),
     Key::optional(
@@ -108,9 +112,10 @@ async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     }
     let facts = Facts::read(lookup.io).await;
     if let Some((cloud, sign)) = recognise(&facts) {
+        let (title, value) = (cloud.title(), sign.value());
         lookup
             .io
-            .step(&format!("recognised {} by {}", cloud.title(), sign.fact()));
+            .step(&format!("recognised {title} by {}{value}", sign.fact()));
         return Ok(cloud);
     }
     let shown = format!("this machine shows no cloud ({})", facts.shown());
@@ -144,8 +149,12 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         return Err(error.with("cause", advice));
     }
     let own = own::read(lookup, cloud, tag).await?;
+    if !own.label().is_empty() {
+        lookup.io.step(&format!("this machine is {}", own.label()));
+    }
     let pairs = match (tag, &own.group) {
         (Some(tag), _) => plan::with_tag(cloud, tag),
+        (None, own::Group::ById) => vec![(group::KEY, own.label())],
         (None, own::Group::Of(pairs)) => pairs.clone(),
         (None, own::Group::Tagged(key, any)) => {
             let value = ask::own_tag(lookup, cloud, &own, [key, any]).await?;
@@ -161,9 +170,12 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         let count = seen.instances.len();
         let error = ResolveError::new(Kind::Answer, NAME, "find this machine in the answer");
         let reply = format!("{count} machines, and not this one ({})", own.label());
-        return Err(error
-            .with("reply", &reply)
-            .with("hint", "it may have just started, the credentials may be of another project, or a right is missing"));
+        let hint = if query.provider() == "dns" {
+            "the pod may have just started, or its Service lacks `publishNotReadyAddresses: true`"
+        } else {
+            "it may have just started, the credentials may be of another project, or a right is missing"
+        };
+        return Err(error.with("reply", &reply).with("hint", hint));
     }
     Ok(())
 }

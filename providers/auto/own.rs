@@ -10,7 +10,7 @@ use super::NAME;
 use super::plan::Pairs;
 use crate::machine::{Cloud, Metadata};
 use crate::provider::Lookup;
-use crate::{Host, Instance, Kind, ResolveError, Rest};
+use crate::{Host, Instance, Kind, ResolveError, Rest, escape};
 
 /// The largest file. Chosen: that of cloud-init has about 20 KiB.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -22,9 +22,11 @@ const AWS_GROUP: &str = "aws:autoscaling:groupName";
 #[derive(Debug, Default)]
 pub(super) struct Own {
     /// Its id, as the cloud's provider reports it.
-    id: Option<String>,
+    pub(super) id: Option<String>,
+    /// Its name, if it does not know its id.
+    pub(super) name: Option<String>,
     /// Its address, if the provider reports no id.
-    ip: Option<IpAddr>,
+    pub(super) ip: Option<IpAddr>,
     /// The keys of a query that describe its place, such as a region.
     pub(super) place: Pairs,
     pub(super) group: Group,
@@ -33,18 +35,15 @@ pub(super) struct Own {
 }
 
 /// The group of a machine.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Group {
+    /// The cloud's provider finds it by the id of this machine.
+    #[default]
+    ById,
     /// A query with these keys finds it.
     Of(Pairs),
     /// All its machines have the same value of this tag. The second text stands for any value.
     Tagged(&'static str, &'static str),
-}
-
-impl Default for Group {
-    fn default() -> Self {
-        Self::Of(Vec::new())
-    }
 }
 
 impl Own {
@@ -56,7 +55,9 @@ impl Own {
         };
         let ip = self.ip.map(Host::Ip);
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
-        instance.id.as_ref().is_some_and(same) || hosts.any(|host| ip.as_ref() == Some(host))
+        instance.id.as_ref().is_some_and(same)
+            || (self.name.is_some() && self.name == instance.name)
+            || hosts.any(|host| ip.as_ref() == Some(host))
     }
 
     /// Whether this machine is among the instances.
@@ -67,7 +68,11 @@ impl Own {
     /// Its name in errors.
     pub(super) fn label(&self) -> String {
         let ip = self.ip.map(|ip| ip.to_string());
-        self.id.clone().or(ip).unwrap_or_default()
+        self.id
+            .clone()
+            .or_else(|| self.name.clone())
+            .or(ip)
+            .unwrap_or_default()
     }
 }
 
@@ -77,54 +82,58 @@ pub(super) async fn read(
     cloud: Cloud,
     tag: Option<[&str; 2]>,
 ) -> Result<Own, ResolveError> {
-    let word = tag.map(|[key, value]| format!("{key}:{value}"));
+    // The tags in UpCloud's metadata are not the labels that are searched.
+    let word = tag
+        .filter(|_| cloud != Cloud::UpCloud)
+        .map(|[key, value]| format!("{key}:{value}"));
     if cloud == Cloud::Kubernetes {
-        return pod(lookup, tag.is_some()).await;
+        return super::pod::read(lookup, tag.is_some()).await;
     }
     let rest = Rest::open(lookup, "http://169.254.169.254").await?;
     if cloud == Cloud::Ecs {
-        return Ok(Own::default());
+        return Ok(Own {
+            place: vec![("service", "ecs".to_owned())],
+            ..Own::default()
+        });
     }
     let metadata = Metadata::open(&rest, cloud).await?;
     match cloud {
-        Cloud::Aws => aws(&metadata).await,
+        Cloud::Aws => aws(&metadata, tag).await,
         Cloud::Azure => azure(&metadata, tag).await,
         Cloud::Google => google(&metadata, tag.is_some()).await,
         Cloud::Alibaba => Ok(Own {
-            id: Some(metadata.needed("latest/meta-data/instance-id").await?),
-            place: vec![(
-                "region",
-                metadata.needed("latest/meta-data/region-id").await?,
-            )],
             group: Group::Tagged("acs:autoscaling:scalingGroupId", ""),
-            ..Own::default()
+            ..placed(&metadata, "region").await?
         }),
-        Cloud::Tencent => Ok(Own {
-            id: Some(metadata.needed("latest/meta-data/instance-id").await?),
-            place: vec![(
-                "region",
-                metadata.needed("latest/meta-data/placement/region").await?,
-            )],
-            ..Own::default()
-        }),
+        Cloud::Tencent | Cloud::Ibm => placed(&metadata, "region").await,
+        Cloud::Exoscale => placed(&metadata, "zone").await,
         _ => json(&metadata, cloud, word.as_deref()).await,
     }
 }
 
-async fn aws(metadata: &Metadata<'_>) -> Result<Own, ResolveError> {
+/// The machine with its id, and its region as the value of `key`.
+async fn placed(metadata: &Metadata<'_>, key: &'static str) -> Result<Own, ResolveError> {
+    Ok(Own {
+        id: Some(metadata.id().await?),
+        place: vec![(key, metadata.region().await?)],
+        ..Own::default()
+    })
+}
+
+async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<Own, ResolveError> {
+    let own = placed(metadata, "region").await?;
     // The metadata contain tags only if that was enabled for the instance.
-    let group = format!("latest/meta-data/tags/instance/{AWS_GROUP}");
-    let group = match metadata.text(&group).await? {
+    let tags = "latest/meta-data/tags/instance";
+    if let Some([key, value]) = tag {
+        let found = metadata.bytes(&format!("{tags}/{}", escape(key))).await?;
+        let has_tag = found.is_some_and(|found| found == value.as_bytes());
+        return Ok(Own { has_tag, ..own });
+    }
+    let group = match metadata.text(&format!("{tags}/{AWS_GROUP}")).await? {
         Some(name) => Group::Of(vec![("tag_key", AWS_GROUP.to_owned()), ("tag_value", name)]),
         None => Group::Tagged(AWS_GROUP, "*"),
     };
-    let region = metadata.needed("latest/meta-data/placement/region").await?;
-    Ok(Own {
-        id: Some(metadata.needed("latest/meta-data/instance-id").await?),
-        place: vec![("region", region)],
-        group,
-        ..Own::default()
-    })
+    Ok(Own { group, ..own })
 }
 
 #[derive(Debug, Deserialize)]
@@ -226,6 +235,7 @@ async fn json(
             ],
         ),
         Cloud::DigitalOcean => ("metadata/v1.json", "/droplet_id", &[("region", "/region")]),
+        Cloud::UpCloud => ("metadata/v1.json", "/instance_id", &[]),
         Cloud::Linode => ("v1/instance", "/id", &[("region", "/region")]),
         Cloud::Scaleway => ("conf?format=json", "/id", &[("project", "/project")]),
         Cloud::Vultr => (
@@ -240,7 +250,7 @@ async fn json(
         ),
         // Hetzner's document is YAML. It names no project, because a token belongs to one project.
         _ => {
-            let id = metadata.needed("hetzner/v1/metadata/instance-id").await?;
+            let id = metadata.id().await?;
             return Ok(Own {
                 id: Some(id),
                 ..Own::default()
@@ -277,44 +287,6 @@ async fn json(
     })
 }
 
-/// A pod's hosts file has its name and that of its Service.
-async fn pod(lookup: Lookup<'_>, is_tagged: bool) -> Result<Own, ResolveError> {
-    let text = file(lookup, "/etc/hosts").await.unwrap_or_default();
-    let host = lookup.io.environment().value("HOSTNAME");
-    let found = host.as_deref().and_then(|host| service(&text, host));
-    if is_tagged {
-        return Ok(Own {
-            ip: found.map(|(ip, _)| ip),
-            place: vec![("namespace", "own".to_owned())],
-            ..Own::default()
-        });
-    }
-    let Some((ip, name)) = found else {
-        let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
-        return Err(error.with(
-            "cause",
-            "no Service governs this pod, as one does in a StatefulSet; add `tag_key` and `tag_value`, which are a label of the pods",
-        ));
-    };
-    Ok(Own {
-        ip: Some(ip),
-        group: Group::Of(vec![("provider", "dns".to_owned()), ("name", name)]),
-        ..Own::default()
-    })
-}
-
-/// The pod's address and the name of its Service, from the line that the kubelet writes: `10.1.2.3
-/// web-0.web.default.svc.cluster.local web-0`.
-pub(super) fn service(hosts: &str, host: &str) -> Option<(IpAddr, String)> {
-    hosts.lines().find_map(|line| {
-        let mut words = line.split_whitespace();
-        let ip = words.next()?.parse().ok()?;
-        let (first, service) = words.next()?.split_once('.')?;
-        let is_own = first == host && service.contains(".svc.");
-        is_own.then(|| (ip, service.to_owned()))
-    })
-}
-
 /// The cloud that cloud-init found, for an error text. It is not used to choose the cloud, because
 /// an image may contain an old file.
 pub(super) async fn witness(lookup: Lookup<'_>) -> Option<String> {
@@ -324,7 +296,7 @@ pub(super) async fn witness(lookup: Lookup<'_>) -> Option<String> {
     Some(name.to_owned())
 }
 
-async fn file(lookup: Lookup<'_>, path: &str) -> Option<String> {
+pub(super) async fn file(lookup: Lookup<'_>, path: &str) -> Option<String> {
     let file = lookup
         .io
         .files()

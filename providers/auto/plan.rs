@@ -21,7 +21,7 @@ pub(super) fn with_tag(cloud: Cloud, [key, value]: [&str; 2]) -> Pairs {
         Cloud::Azure => pair(["tag_name", "tag_value"]),
         Cloud::Google => pair(["label_key", "label_value"]),
         Cloud::Hetzner | Cloud::Kubernetes => label("label_selector"),
-        Cloud::DigitalOcean | Cloud::Linode | Cloud::Scaleway => word("tag_name"),
+        Cloud::DigitalOcean | Cloud::Ibm | Cloud::Linode | Cloud::Scaleway => word("tag_name"),
         Cloud::Vultr => word("tag"),
         _ => pair(["tag_key", "tag_value"]),
     }
@@ -30,15 +30,6 @@ pub(super) fn with_tag(cloud: Cloud, [key, value]: [&str; 2]) -> Pairs {
 /// The advice for clouds without a provider.
 pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
     match cloud {
-        Cloud::Ibm => Some(
-            "there is no provider for IBM Cloud; use `provider=dns`, or `provider=exec` with a script around `ibmcloud is instances`",
-        ),
-        Cloud::Exoscale => Some(
-            "there is no provider for Exoscale; use `provider=dns`, or `provider=exec` with a script around `exo compute instance list`",
-        ),
-        Cloud::UpCloud => Some(
-            "there is no provider for UpCloud; use `provider=dns`, or `provider=exec` with a script around `upctl server list`",
-        ),
         Cloud::VSphere => Some(
             "a machine is told nothing of its vCenter; write `provider=vsphere host=... user=... category_name=... tag_name=...`",
         ),
@@ -55,12 +46,6 @@ pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
         Cloud::Ecs => Some(
             "a task is not told its service; add `tag_key` and `tag_value`, and tag the tasks so",
         ),
-        Cloud::Tencent => Some(
-            "an instance is not told its scaling group; add `tag_key` and `tag_value`, and tag the instances so",
-        ),
-        Cloud::DigitalOcean => Some(
-            "a droplet is not told its pool; add `tag_key` and `tag_value`, and tag the droplets so, as in `role:server`",
-        ),
         Cloud::Hetzner => Some(
             "Hetzner Cloud has no groups of machines; add `tag_key` and `tag_value`, and label the servers so",
         ),
@@ -72,9 +57,6 @@ pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
         ),
         Cloud::Vultr => Some(
             "Vultr has no groups of machines; add `tag_key` and `tag_value`, and tag the instances so, as in `role:server`",
-        ),
-        Cloud::OpenStack => Some(
-            "a server is not told its group; add `tag_key` and `tag_value`, and give the servers that metadata pair",
         ),
         _ => None,
     }

@@ -16,6 +16,9 @@ fn data(file: &str) -> String {
 pub(super) fn samples(name: &str) -> Vec<Sample> {
     match name {
         "aws" => vec![ec2(), ecs()],
+        "exoscale" => vec![exoscale()],
+        "ibm" => vec![ibm()],
+        "upcloud" => vec![upcloud()],
         _ => vec![sample(name)],
     }
 }
@@ -55,6 +58,27 @@ fn azure() -> Sample {
     .page("statusOnly=true", &data("azure/tests/power.json"))
     .page("/virtualMachines", &data("azure/tests/machines.json"))
     .next("?page=2")
+}
+
+fn exoscale() -> Sample {
+    Sample::of("provider=exoscale zone=a tag_key=role tag_value=server api_key=k api_secret=hush")
+        .page("/instance", &data("exoscale/testdata/instances.json"))
+        .page("/private-network", &data("exoscale/testdata/network.json"))
+}
+
+fn ibm() -> Sample {
+    Sample::of("provider=ibm region=a tag_name=role:server api_key=hush")
+        .before("/identity/token", r#"{"access_token":"t0k"}"#)
+        .page("start=", &data("ibm/testdata/instances_2.json"))
+        .page("/instances", &data("ibm/testdata/instances_1.json"))
+        .page("/search", &data("ibm/testdata/search.json"))
+        .next("start=p2")
+}
+
+fn upcloud() -> Sample {
+    Sample::of("provider=upcloud tag_key=role tag_value=server api_token=hush")
+        .page("/server/", &data("upcloud/testdata/server.json"))
+        .page("/server", &data("upcloud/testdata/servers.json"))
 }
 
 fn sample(name: &str) -> Sample {

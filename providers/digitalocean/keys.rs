@@ -1,6 +1,6 @@
 //! The keys of `provider=digitalocean`, and the settings that they form.
 //!
-//! Pure. `tag_name` is required: without it, go-discover lists every droplet of an account.
+//! Pure. `tag_name` or `group_of` is required: go-discover would list every droplet of an account.
 
 use crate::keys::check_words;
 use crate::{Key, Query};
@@ -16,13 +16,17 @@ pub(super) const KEYS: &[Key] = &[
         "api_token_file",
         "file with the token; read again for each lookup",
     ),
+    Key::optional(
+        "group_of",
+        "id of a droplet whose autoscale pool is wanted; then no tag is needed",
+    ),
     Key::optional("region", "slug of the region, such as `nyc3`; default: any"),
     Key::optional(
         "status",
         "states that count, separated by commas: `active` (default), `new`, `off`, `archive`",
     )
     .checked(check_status),
-    Key::required(
+    Key::optional(
         "tag_name",
         "tag of the droplets; empty takes every droplet of the account",
     ),

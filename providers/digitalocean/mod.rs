@@ -7,19 +7,21 @@
 //! IPv4 and IPv6. The API filters by tag; region and status are checked here.
 
 mod keys;
+mod pools;
 mod response;
 #[cfg(test)]
 mod tests;
 
+use crate::machine::group;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, HTTP_KEYS, Keys, Kind, Lookup, Pages,
-    Provider, Query, ResolveError, Rest, Secret, Seen,
+    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen,
 };
 
 const NAME: &str = "digitalocean";
 
 const ABOUT: About = About {
-    finds: "active droplets with a tag",
+    finds: "active droplets with a tag, or of an autoscale pool",
     credentials: "`api_token`, `api_token_file`, `DIGITALOCEAN_TOKEN`, `DIGITALOCEAN_ACCESS_TOKEN`",
     permissions: "a token with the scopes `droplet:read` and `tag:read`",
     link: "https://docs.digitalocean.com/reference/api/reference/droplets/",
@@ -49,6 +51,14 @@ impl Provider for DigitalOcean {
         &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
     }
 
+    fn check(&self, query: &Query) -> Result<(), QueryError> {
+        // An empty tag asks for every droplet on purpose.
+        if query.has("tag_name") {
+            return Ok(());
+        }
+        group::check(query, &["tag_name"])
+    }
+
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
         &[AddressKind::PrivateV4]
     }
@@ -62,15 +72,16 @@ impl Provider for DigitalOcean {
             let token = token(lookup).await?;
             let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&token);
             let wanted = keys::Wanted::from_query(lookup.query);
+            let members = pools::members(&rest).await?;
             let mut pages = Pages::new(&rest, OPERATION);
             let first = rest.get(OPERATION, "v2/droplets").query("per_page", PAGE);
             let mut call = tagged(first);
             loop {
                 let page: response::Page = call.json().await?;
                 let next = page.next().map(str::to_owned);
-                let droplets = page.droplets.into_iter();
+                let droplets = page.droplets.into_iter().map(|one| one.instance(wanted));
                 seen.instances
-                    .extend(droplets.map(|droplet| droplet.instance(wanted)));
+                    .extend(droplets.map(|one| group::within(members.as_deref(), one)));
                 let Some(next) = next else { return Ok(()) };
                 // The link may lack the tag, and the vendor's own library adds it too.
                 call = tagged(pages.follow(&next)?);

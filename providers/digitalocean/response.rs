@@ -18,7 +18,7 @@ pub(super) struct Page {
 }
 
 #[derive(Debug, Deserialize)]
-struct Links {
+pub(super) struct Links {
     pages: Option<Neighbours>,
 }
 
@@ -60,8 +60,18 @@ struct Network {
 impl Page {
     /// The link to the next page; `None` on the last one.
     pub(super) fn next(&self) -> Option<&str> {
-        let next = self.links.as_ref()?.pages.as_ref()?.next.as_deref();
-        next.filter(|link| !link.is_empty())
+        self.links.as_ref()?.next()
+    }
+}
+
+impl Links {
+    /// The link to the next page; `None` on the last one.
+    pub(super) fn next(&self) -> Option<&str> {
+        self.pages
+            .as_ref()?
+            .next
+            .as_deref()
+            .filter(|link| !link.is_empty())
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{Host, Instance, place};
 
 /// The instances in an output.
 pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instance>, String> {
-    let text = std::str::from_utf8(stdout).map_err(|_no_text| "is not UTF-8")?;
+    let text = crate::decode_text(stdout).map_err(|_no_text| "is not UTF-8")?;
     let text = text.trim();
     if text.is_empty() {
         return Err("is empty; no address is `[]`".to_owned());

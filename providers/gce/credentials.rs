@@ -114,8 +114,10 @@ async fn open(lookup: Lookup<'_>, path: &str) -> Result<File, FileError> {
 
 /// Parses a credentials file.
 fn parse(path: &str, file: &File) -> Result<Source, ResolveError> {
+    let text = crate::decode_text(&file.bytes);
+    let text = text.map_err(|why| wrong(path).with("cause", &format!("it {why}")))?;
     // The parser's error may quote the file, which is a secret.
-    let json: Value = serde_json::from_slice(&file.bytes)
+    let json: Value = serde_json::from_str(&text)
         .map_err(|error| wrong(path).with("cause", &format!("no JSON at line {}", error.line())))?;
     let text = |name: &str| json.get(name).and_then(Value::as_str).map(str::to_owned);
     let source = match text("type").as_deref() {

@@ -12,6 +12,11 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("context", "context of the kubeconfig; default: its current one"),
     Key::optional("field_selector", "field selector for the pods, in the syntax of Kubernetes"),
     Key::optional(
+        "group_of",
+        "name of a pod: only pods of its Deployment, StatefulSet, DaemonSet or other controller; needs `get` on `pods`",
+    )
+    .checked(check_name),
+    Key::optional(
         "host_network",
         "`true` for the address and ports of the node instead of the pod's; default: `false`",
     )
@@ -156,14 +161,13 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
             format!("is one namespace with `source={source}`"),
         );
     }
+    if query.value("group_of").is_some() && query.value("namespace") == Some("*") {
+        return wrong("namespace", "is one namespace with `group_of`".to_owned());
+    }
     let is_named = query.value("hostname").and_then(go_bool) == Some(true);
     let by_address = ["addr", "host_network", "network"];
     match by_address.iter().find(|key| query.value(key).is_some()) {
         Some(key) if is_named => wrong(key, "has no meaning with `hostname=true`".to_owned()),
-        _ if source == "ordinal" && query.value("namespace") == Some("*") => wrong(
-            "namespace",
-            "is one namespace with `source=ordinal`".to_owned(),
-        ),
         _ => Ok(()),
     }
 }
@@ -179,6 +183,7 @@ const fn rules(source: &str) -> (Names, &'static [Names]) {
     const API: Names = &[
         "context",
         "field_selector",
+        "group_of",
         "host_network",
         "include_not_ready",
         "kubeconfig",
@@ -189,7 +194,7 @@ const fn rules(source: &str) -> (Names, &'static [Names]) {
     match source.as_bytes() {
         b"endpointslice" => (
             &["service"],
-            &[ORDINALS, &["field_selector", "host_network"]],
+            &[ORDINALS, &["field_selector", "group_of", "host_network"]],
         ),
         b"service_dns" => (&["service"], &[ORDINALS, API, &["hostname"]]),
         b"ordinal" => (

@@ -84,7 +84,13 @@ async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
     if let Some(home) = environment.value("HOME") {
         let path = PathBuf::from(home).join(".kube").join("config");
         let found = lookup.io.files().read(&path, 0).await;
-        if !matches!(found, Err(FileError::Absent { .. })) {
+        let is_absent = match found {
+            Err(FileError::Absent { .. }) => true,
+            // A pod often has the home directory of another user.
+            Err(FileError::Failed { .. }) => environment.value("KUBERNETES_SERVICE_HOST").is_some(),
+            _ => false,
+        };
+        if !is_absent {
             return of_kubeconfig(lookup, &[path]).await;
         }
     }
@@ -117,9 +123,9 @@ async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
         format!("https://{host}:{port}")
     };
     let account = Path::new(ACCOUNT);
-    let token = text(read(lookup, &account.join("token")).await?);
+    let token = text(&read(lookup, &account.join("token")).await?);
     let namespace = if keys::wants_own_namespace(lookup.query) {
-        Some(text(read(lookup, &account.join("namespace")).await?))
+        Some(text(&read(lookup, &account.join("namespace")).await?))
     } else {
         None
     };
@@ -200,7 +206,7 @@ async fn login_of(
     // kubectl prefers a file to the text beside it for tokens, and the text to the file for
     // certificates.
     let token = match (&user.token_file, &user.token) {
-        (Some(path), _) => Some(text(read(lookup, Path::new(path)).await?)),
+        (Some(path), _) => Some(text(&read(lookup, Path::new(path)).await?)),
         (None, token) => token.clone(),
     };
     let of = |data, path| pem(lookup, data, path, wrong);
@@ -244,7 +250,7 @@ pub(super) async fn own_namespace(lookup: Lookup<'_>) -> Result<String, ResolveE
     match lookup.io.environment().value("POD_NAMESPACE") {
         Some(name) => Ok(name),
         None => Ok(text(
-            read(lookup, &Path::new(ACCOUNT).join("namespace")).await?,
+            &read(lookup, &Path::new(ACCOUNT).join("namespace")).await?,
         )),
     }
 }
@@ -266,8 +272,8 @@ fn unread(path: &Path, error: FileError) -> ResolveError {
 
 /// The text of a file, without its final line break. Bytes that are not UTF-8 are replaced; such a
 /// token is invalid anyway, and the API refuses it.
-fn text(bytes: Vec<u8>) -> String {
-    let text = String::from_utf8(bytes).unwrap_or_default();
+fn text(bytes: &[u8]) -> String {
+    let text = crate::decode_text(bytes).unwrap_or_default();
     text.trim().to_owned()
 }
 

@@ -20,6 +20,7 @@ mod tests;
 
 use list::List;
 
+use crate::machine::group;
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Lookup, Provider, Query,
     QueryError, ResolveError, Seen, escape, place,
@@ -80,7 +81,21 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         label_selector: lookup.query.value("label_selector").map(str::to_owned),
         field_selector: lookup.query.value("field_selector").map(str::to_owned),
     };
-    let add = |pod: pods::Pod, seen: &mut Vec<Instance>| seen.push(pod.instance(&wanted));
+    let mut controller = None;
+    if let Some(name) = lookup.query.value(group::KEY) {
+        let path = format!("{}/{}", list.path, escape(name));
+        let pod: pods::Pod = rest.get("get the pod", &path).json().await?;
+        let alone = || group::absent(&rest, name, "Deployment or other set of pods");
+        controller = Some(pod.controller().ok_or_else(alone)?);
+    }
+    let add = |pod: pods::Pod, seen: &mut Vec<Instance>| {
+        seen.push(match &controller {
+            Some(name) if pod.controller() != controller => pod
+                .instance(&wanted)
+                .drop_because(format!("is not of the {name}")),
+            _ => pod.instance(&wanted),
+        });
+    };
     list.read(&rest, &mut seen.instances, add).await
 }
 

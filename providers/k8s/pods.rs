@@ -36,6 +36,14 @@ struct Metadata {
     labels: Option<BTreeMap<String, String>>,
     annotations: Option<BTreeMap<String, String>>,
     deletion_timestamp: Option<String>,
+    owner_references: Option<Vec<Owner>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Owner {
+    kind: String,
+    name: String,
+    controller: Option<bool>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -87,6 +95,25 @@ struct Condition {
 }
 
 impl Pod {
+    /// Kind and name of what controls the pod. A Deployment has two `ReplicaSet`s during a rollout,
+    /// each named after it and the hash that its pods have as a label.
+    pub(super) fn controller(&self) -> Option<String> {
+        let mut owners = self.metadata.owner_references.iter().flatten();
+        let Owner { kind, name, .. } = owners.find(|one| one.controller == Some(true))?;
+        let labels = self
+            .metadata
+            .labels
+            .as_ref()
+            .filter(|_| kind == "ReplicaSet");
+        let hash = labels.and_then(|all| all.get("pod-template-hash"));
+        Some(
+            match hash.and_then(|hash| name.strip_suffix(&format!("-{hash}"))) {
+                Some(name) => format!("Deployment {name}"),
+                None => format!("{kind} {name}"),
+            },
+        )
+    }
+
     pub(super) fn instance(self, wanted: &Wanted) -> Instance {
         let Self {
             metadata,

@@ -62,8 +62,8 @@ pub(super) fn wants_private(query: &Query) -> bool {
 
 /// Why a Linode in this state is left out; `None` if it is not.
 pub(super) fn refuses(query: &Query, status: &str) -> Option<String> {
-    let states = query.value("status").unwrap_or("running");
-    let is_wanted = states.split(',').any(|wanted| wanted.trim() == status);
+    let list = query.value("status").unwrap_or("running");
+    let is_wanted = list.split(',').any(|wanted| wanted.trim() == status);
     (!is_wanted).then(|| format!("is {status}"))
 }
 

@@ -3,7 +3,7 @@
 
 use serde::Deserialize;
 
-use super::{Cloud, Facts, Metadata, recognise};
+use super::{Cloud, Metadata};
 use crate::{Kind, ResolveError, Rest, Secret};
 
 /// An access key. A temporary one has a token.
@@ -32,17 +32,11 @@ struct Role {
     token: String,
 }
 
-/// The paths of the region and of the role names in a cloud's metadata.
-const fn paths(cloud: Cloud) -> (&'static str, &'static str) {
+/// The path of the role names in a cloud's metadata.
+const fn roles(cloud: Cloud) -> &'static str {
     match cloud {
-        Cloud::Alibaba => (
-            "latest/meta-data/region-id",
-            "latest/meta-data/ram/security-credentials/",
-        ),
-        _ => (
-            "latest/meta-data/placement/region",
-            "latest/meta-data/cam/security-credentials/",
-        ),
+        Cloud::Alibaba => "latest/meta-data/ram/security-credentials/",
+        _ => "latest/meta-data/cam/security-credentials/",
     }
 }
 
@@ -50,25 +44,18 @@ impl Account {
     /// Reads the keys `region`, `access_key_id`, `access_key_secret` and `security_token`, and
     /// takes what is missing from the machine's metadata.
     pub(crate) async fn find(rest: &Rest<'_>, cloud: Cloud) -> Result<Self, ResolveError> {
-        let lookup = rest.lookup();
-        let given = (lookup.value("region"), pair(rest).await?);
-        let (region, pair) = match given {
-            (Some(region), Some(pair)) => (Some(region), Some(pair)),
-            (region, pair) => from_machine(rest, cloud, region, pair).await?,
-        };
-        let missing = |what: &'static str, keys: &str| {
-            let elsewhere = format!("no {keys}, and this machine says none");
-            let error = rest.error(Kind::Credentials, what);
-            error.with("cause", &elsewhere)
-        };
-        let region = region.ok_or_else(|| missing("find the region", "`region`"))?;
+        let mut pair = pair(rest).await?;
+        if pair.is_none()
+            && let Some(metadata) = super::inside(rest, cloud).await?
+        {
+            pair = role(&metadata, roles(cloud)).await?;
+        }
         let pair = pair.ok_or_else(|| {
-            missing(
-                "find the credentials",
-                "`access_key_id` with `access_key_secret`",
-            )
+            let cause = "no `access_key_id` with `access_key_secret`, and this machine has no role";
+            rest.error(Kind::Credentials, "find the credentials")
+                .with("cause", cause)
         })?;
-        super::searched(lookup, "region", &region);
+        let region = super::region(rest, cloud, "region").await?;
         Ok(Self { region, pair })
     }
 }
@@ -89,30 +76,6 @@ async fn pair(rest: &Rest<'_>) -> Result<Option<KeyPair>, ResolveError> {
             "`access_key_id` and `access_key_secret` go together",
         )),
     }
-}
-
-/// Adds missing values from the metadata, if the machine is in this cloud.
-async fn from_machine(
-    rest: &Rest<'_>,
-    cloud: Cloud,
-    region: Option<String>,
-    pair: Option<KeyPair>,
-) -> Result<(Option<String>, Option<KeyPair>), ResolveError> {
-    let facts = Facts::read(rest.lookup().io).await;
-    if recognise(&facts).is_none_or(|(found, _sign)| found != cloud) {
-        return Ok((region, pair));
-    }
-    let metadata = Metadata::open(rest, cloud).await?;
-    let (region_at, roles_at) = paths(cloud);
-    let region = match region {
-        None => metadata.text(region_at).await?,
-        given => given,
-    };
-    let pair = match pair {
-        None => role(&metadata, roles_at).await?,
-        given => given,
-    };
-    Ok((region, pair))
 }
 
 async fn role(metadata: &Metadata<'_>, path: &str) -> Result<Option<KeyPair>, ResolveError> {

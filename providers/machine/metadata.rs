@@ -7,7 +7,9 @@
 use std::time::Duration;
 
 use reqwest::Method;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::Cloud;
 use crate::io::Reply;
@@ -28,6 +30,15 @@ const TOKEN_SECONDS: &str = "300";
 
 /// The address that most clouds use.
 const COMMON: &str = "http://169.254.169.254";
+
+/// The version of IBM's metadata API.
+const IBM_VERSION: &str = "2025-08-26";
+
+/// A token as IBM issues it.
+#[derive(Deserialize)]
+struct Issued {
+    access_token: String,
+}
 
 /// What a metadata service requires.
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +98,12 @@ impl<'a> Metadata<'a> {
     pub(crate) async fn open(rest: &Rest<'a>, cloud: Cloud) -> Result<Self, ResolveError> {
         let (base, pass) = service(cloud);
         let rest = rest.at(base)?.direct();
+        if cloud == Cloud::Ibm {
+            let service = Self { rest, cloud };
+            let token = service.ibm_token(Method::PUT, "identity/v1/token").await?;
+            let rest = service.rest.with_bearer(&token);
+            return Ok(Self { rest, cloud });
+        }
         let Pass::Token(path, lifetime, header) = pass else {
             return Ok(Self { rest, cloud });
         };
@@ -97,6 +114,56 @@ impl<'a> Metadata<'a> {
         let token = Secret::new(String::from_utf8_lossy(&reply.body).trim());
         let rest = rest.with_header(header, &token);
         Ok(Self { rest, cloud })
+    }
+
+    /// A token from IBM's service.
+    pub(crate) async fn ibm_token(
+        &self,
+        method: Method,
+        path: &str,
+    ) -> Result<Secret, ResolveError> {
+        let asked = self.rest.clone().within(PATIENCE);
+        let call = asked.call(method, ASK, path).query("version", IBM_VERSION);
+        let call = call.header("metadata-flavor", "ibm").body(&json!({}))?;
+        let issued: Issued = call
+            .json()
+            .await
+            .map_err(|error| explain(error, self.cloud))?;
+        Ok(Secret::new(issued.access_token))
+    }
+
+    /// The id of the machine in AWS, Alibaba, Tencent, IBM, Exoscale or Hetzner.
+    pub(crate) async fn id(&self) -> Result<String, ResolveError> {
+        match self.cloud {
+            Cloud::Ibm => self.ibm_field("/id").await,
+            Cloud::Exoscale => self.needed("1.0/meta-data/instance-id").await,
+            Cloud::Hetzner => self.needed("hetzner/v1/metadata/instance-id").await,
+            _ => self.needed("latest/meta-data/instance-id").await,
+        }
+    }
+
+    /// The region of the machine in AWS, Alibaba, Tencent or IBM, or its zone in Exoscale.
+    pub(crate) async fn region(&self) -> Result<String, ResolveError> {
+        match self.cloud {
+            Cloud::Alibaba => self.needed("latest/meta-data/region-id").await,
+            Cloud::Exoscale => self.needed("1.0/meta-data/availability-zone").await,
+            Cloud::Ibm => {
+                let zone = self.ibm_field("/zone/name").await?;
+                let region = zone.rsplit_once('-').map_or(&*zone, |(region, _)| region);
+                Ok(region.to_owned())
+            }
+            _ => self.needed("latest/meta-data/placement/region").await,
+        }
+    }
+
+    async fn ibm_field(&self, pointer: &str) -> Result<String, ResolveError> {
+        let path = format!("metadata/v1/instance?version={IBM_VERSION}");
+        let own: Value = self.json(&path).await?;
+        let text = own
+            .pointer(pointer)
+            .and_then(Value::as_str)
+            .map(str::to_owned);
+        text.ok_or_else(|| self.wrong(&path, "another shape"))
     }
 
     /// A document; `None` if the machine does not have it.
@@ -173,6 +240,8 @@ fn explain(error: ResolveError, cloud: Cloud) -> ResolveError {
             "hint",
             "from a container the service answers only with a hop limit of 2",
         ),
+Cloud::Ibm => error.with("hint", "turn the instance's metadata service on, with the protocol `http`, and give the instance a default trusted profile"),
+Cloud::UpCloud => error.with("hint", "turn the server's metadata service on"),
         _ => error,
     }
 }

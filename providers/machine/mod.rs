@@ -6,6 +6,7 @@
 mod account;
 mod cloud;
 mod facts;
+pub(crate) mod group;
 mod metadata;
 mod signs;
 #[cfg(test)]
@@ -17,7 +18,7 @@ pub(crate) use facts::Facts;
 pub(crate) use metadata::Metadata;
 pub(crate) use signs::recognise;
 
-use crate::{Lookup, ResolveError, Rest};
+use crate::{Kind, Lookup, ResolveError, Rest};
 
 /// The metadata service, if this machine is in the given cloud. It supplies defaults such as the
 /// region; on other machines these must be configured.
@@ -26,9 +27,54 @@ pub(crate) async fn inside<'a>(
     cloud: Cloud,
 ) -> Result<Option<Metadata<'a>>, ResolveError> {
     let facts = Facts::read(rest.lookup().io).await;
-    match recognise(&facts) {
-        Some((found, _sign)) if found == cloud => Metadata::open(rest, cloud).await.map(Some),
-        _ => Ok(None),
+    if signs::is_in(&facts, cloud) {
+        Metadata::open(rest, cloud).await.map(Some)
+    } else {
+        Ok(None)
+    }
+}
+
+/// The region to search: the query's `key`, else that of this machine, else the key's variable.
+/// Many machines have another region in their environment, for the tools of their owner.
+pub(crate) async fn region(
+    rest: &Rest<'_>,
+    cloud: Cloud,
+    key: &str,
+) -> Result<String, ResolveError> {
+    let lookup = rest.lookup();
+    let wrong = |cause: String| {
+        rest.error(Kind::Query, "find the region")
+            .with("cause", &cause)
+    };
+    let region = if let Some(given) = lookup.query.value(key) {
+        given.to_owned()
+    } else if let Some(metadata) = inside(rest, cloud).await? {
+        let own = metadata.region().await?;
+        lookup
+            .io
+            .searched(&format!("{key} {own} (from the instance)"));
+        own
+    } else {
+        let missing = || {
+            wrong(format!(
+                "give `{key}`: this machine is not in {}",
+                cloud.title()
+            ))
+        };
+        let named = lookup.value(key).ok_or_else(missing)?;
+        searched(lookup, key, &named);
+        named
+    };
+    // It becomes part of the host name to which the credentials are sent.
+    if region
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || c == '-')
+    {
+        Ok(region)
+    } else {
+        Err(wrong(format!(
+            "`{key}` takes letters, digits and hyphens, not `{region}`"
+        )))
     }
 }
 

@@ -115,6 +115,13 @@ pub(crate) fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
     signs.find(|(_, sign)| sign.is_in(facts))
 }
 
+/// Whether the machine is in this cloud, even if the program runs in a pod or task on it.
+pub(super) fn is_in(facts: &Facts, cloud: Cloud) -> bool {
+    SIGNS
+        .iter()
+        .any(|(of, sign)| *of == cloud && sign.is_in(facts))
+}
+
 impl Sign {
     fn is_in(self, facts: &Facts) -> bool {
         let text = facts.text(self.fact());
@@ -125,6 +132,18 @@ impl Sign {
             Self::Has(_, part) => text.contains(part),
             Self::Word(_, word) => text.split_whitespace().any(|one| one == word),
         })
+    }
+
+    /// What the fact says, to follow its name. The rest of the fact is not shown, because a
+    /// kernel's command line may have secrets.
+    pub(crate) fn value(self) -> String {
+        match self {
+            Self::Present(_) => String::new(),
+            Self::Is(_, text)
+            | Self::Begins(_, text)
+            | Self::Has(_, text)
+            | Self::Word(_, text) => format!(" \"{text}\""),
+        }
     }
 
     /// The name of the fact.

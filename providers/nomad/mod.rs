@@ -90,6 +90,7 @@ impl Provider for Nomad {
             let mut call = rest.get(OPERATION, &path);
             for key in ["namespace", "region"] {
                 if let Some(value) = lookup.value(key) {
+                    crate::machine::searched(lookup, key, &value);
                     call = call.query(key, &value);
                 }
             }

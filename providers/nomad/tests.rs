@@ -8,8 +8,8 @@ const SERVICE: &str = include_str!("testdata/service.json");
 #[tokio::test]
 async fn instances_are_reached_where_the_job_advertises_them() {
     let target = "/v1/service/a%2Fb?namespace=prod&region=eu";
-    let take = Take::get(target).header("x-nomad-token", "hush");
-    let tape = Tape::play([take.json(SERVICE)]).await;
+    let request = Take::get(target).header("x-nomad-token", "hush");
+    let tape = Tape::play([request.json(SERVICE)]).await;
     let tape = tape.with_variables(&[("NOMAD_TOKEN", "hush"), ("NOMAD_REGION", "eu")]);
     let query = "provider=nomad service=a/b namespace=prod tag=server";
     let answer = tape.resolve(query).await.unwrap();
@@ -20,9 +20,9 @@ async fn instances_are_reached_where_the_job_advertises_them() {
 
 #[tokio::test]
 async fn a_token_without_the_right_is_told_in_nomads_words() {
-    let take = Take::get("/v1/service/a").status(403);
-    let take = take.reply_header("content-type", "text/plain; charset=utf-8");
-    let tape = Tape::play([take.json("Permission denied")]).await;
+    let request = Take::get("/v1/service/a").status(403);
+    let request = request.reply_header("content-type", "text/plain; charset=utf-8");
+    let tape = Tape::play([request.json("Permission denied")]).await;
     let error = tape.resolve("provider=nomad service=a").await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied);
     assert!(error.to_string().contains("Permission denied"), "{error}");

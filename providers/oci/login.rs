@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::sign::{self, Rsa};
 use super::{NAME, principal};
 use crate::machine::{self, Cloud};
-use crate::{FileError, Kind, Lookup, ResolveError, Rest};
+use crate::{FileError, Kind, Lookup, ResolveError, Rest, decode_text};
 
 const LOG_IN: &str = "find the credentials";
 
@@ -40,7 +40,7 @@ pub(super) async fn open<'a>(lookup: Lookup<'a>) -> Result<(Rest<'a>, String), R
     let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
     let profile = profile(lookup).await?;
     let of_profile = |key: &str| profile.as_ref().and_then(|all| all.get(key).cloned());
-    let mut region = lookup.value("region").or_else(|| of_profile("region"));
+    let mut region = lookup.query.value("region").map(str::to_owned);
     let mut compartment = lookup.value("compartment_id");
     let mut domain = DOMAIN.to_owned();
     let is_known = profile.is_some() && region.is_some() && compartment.is_some();
@@ -56,6 +56,9 @@ pub(super) async fn open<'a>(lookup: Lookup<'a>) -> Result<(Rest<'a>, String), R
         let realm = own.region_info.and_then(|of| of.realm_domain_component);
         domain = realm.unwrap_or(domain);
     }
+    let region = region
+        .or_else(|| lookup.value("region"))
+        .or_else(|| of_profile("region"));
     let region = region.ok_or_else(|| missing("no `region`, and this machine says none"))?;
     let signer = match (&profile, &metadata) {
         (Some(profile), _) => user(lookup, profile).await?,
@@ -100,10 +103,14 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
         .read(Path::new(&path), FILE_BYTES_MAX)
         .await
     {
-        Err(FileError::Absent { .. }) if given.is_none() => return Ok(None),
+        // A service often has the home directory of another user.
+        Err(FileError::Absent { .. } | FileError::Failed { .. }) if given.is_none() => {
+            return Ok(None);
+        }
         outcome => outcome.map_err(|error| failed().with_source(error))?,
     };
-    let text = String::from_utf8(file.bytes).unwrap_or_default();
+    let text =
+        decode_text(&file.bytes).map_err(|why| failed().with("cause", &format!("it {why}")))?;
     let wanted = lookup.value("profile");
     let wanted = wanted.as_deref().unwrap_or("DEFAULT");
     let found = section(&text, wanted);

@@ -46,7 +46,7 @@ const KEYS: &[Key] = &[
         .variable("OCI_CLI_PROFILE"),
     Key::optional(
         "region",
-        "region, such as `eu-frankfurt-1`; default: that of the file, of the instance",
+        "region, such as `eu-frankfurt-1`; default: that of the instance, of the variable, of the file",
     )
     .variable("OCI_CLI_REGION"),
     Key::filled(

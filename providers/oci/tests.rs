@@ -14,7 +14,7 @@ const ATTACHMENTS: &str = include_str!("testdata/vnic_attachments.json");
 const CARD: &str = include_str!("testdata/vnic.json");
 const KEY: &str = include_str!("testdata/key.pem");
 
-const CONFIG: &str = "[DEFAULT]\nuser=ocid1.user.oc1..u\nfingerprint=aa:bb\ntenancy=ocid1.tenancy.oc1..t\nregion=eu-frankfurt-1\nkey_file=~/.oci/key.pem\n";
+const CONFIG: &str = "\u{feff}[DEFAULT]\nuser=ocid1.user.oc1..u\nfingerprint=aa:bb\ntenancy=ocid1.tenancy.oc1..t\nregion=eu-frankfurt-1\nkey_file=~/.oci/key.pem\n";
 
 const QUERY: &str = "provider=oci tag_key=role tag_value=server compartment_id=c";
 
@@ -91,7 +91,8 @@ async fn an_instance_asks_as_itself_in_its_own_compartment() {
     let tag = "/sys/class/dmi/id/chassis_asset_tag";
     let inside = FakeFiles::default().with(tag, "OracleCloud.com");
     let query = Query::parse("provider=oci tag_key=role tag_value=server").unwrap();
-    let answer = resolve(&query, &network.io(&inside, &[])).await.unwrap();
+    let io = network.io(&inside, &[("OCI_CLI_REGION", "us-ashburn-1")]);
+    let answer = resolve(&query, &io).await.unwrap();
     assert_eq!(shown(&answer), ["10.0.0.5"]);
     let asked = network.asked();
     let login = asked.iter().find(|line| line.contains("/v1/x509")).unwrap();

@@ -3,6 +3,7 @@
 //! Pure. The variables are those of `OpenStack`'s own programs, as in the file `openrc` that clouds
 //! offer for download.
 
+use crate::machine::group;
 use crate::options::check_url;
 use crate::{Key, Query, QueryError};
 
@@ -32,6 +33,10 @@ pub(super) const KEYS: &[Key] = &[
     .variable("OS_DOMAIN_ID"),
     Key::optional("domain_name", "name of that domain").variable("OS_DOMAIN_NAME"),
     Key::optional(
+        "group_of",
+        "id of a server whose server group is wanted; then no tag is needed",
+    ),
+    Key::optional(
         "insecure",
         "only `false`: certificates are always checked; `ca_file` names your own CA",
     )
@@ -49,8 +54,8 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("project_name", "name of the project").variable("OS_PROJECT_NAME"),
     Key::optional("region", "region; default: the only one of the cloud")
         .variable("OS_REGION_NAME"),
-    Key::filled("tag_key", "key of the metadata pair to match"),
-    Key::required("tag_value", "value of the metadata pair to match"),
+    Key::optional("tag_key", "key of the metadata pair to match"),
+    Key::optional("tag_value", "value of the metadata pair to match"),
     Key::secret("token", "token in place of user and password").variable("OS_AUTH_TOKEN"),
     Key::optional(
         "token_file",
@@ -64,7 +69,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     if query.value("user_name").is_some() && query.value("username").is_some() {
         return Err(query.refusal("username", "is the same as `user_name`; give one of them"));
     }
-    Ok(())
+    group::check(query, &["tag_key", "tag_value"])
 }
 
 fn check_auth_url(text: &str) -> Result<(), String> {

@@ -128,6 +128,7 @@ async fn scope(rest: &Rest<'_>) -> Result<Option<Value>, ResolveError> {
         return Ok(by_id(id));
     }
     if let Some(name) = lookup.value("project_name") {
+        machine::searched(lookup, "project_name", &name);
         let domain = domain(lookup, "OS_PROJECT_DOMAIN_NAME");
         return Ok(Some(json!({"project": {"name": name, "domain": domain}})));
     }

@@ -13,9 +13,12 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
+use crate::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Pages, Provider, Query,
-    QueryError, ResolveError, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Pace, Pages, Provider,
+    Query, QueryError, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "os";
@@ -63,6 +66,14 @@ impl Provider for OpenStack {
         ]
     }
 
+    fn pace(&self, _query: &Query) -> Pace {
+        // Many clouds lock a user after a few failed logins.
+        Pace {
+            refused: Duration::from_mins(5),
+            ..Pace::default()
+        }
+    }
+
     fn read<'a>(
         &'a self,
         lookup: Lookup<'a>,
@@ -74,6 +85,7 @@ impl Provider for OpenStack {
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = login::compute(lookup).await?;
+    let members = members(&rest).await?;
     let pair = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
     let mut pages = Pages::new(&rest, OPERATION);
     let first = rest.get(OPERATION, "servers/detail").query("limit", PAGE);
@@ -83,9 +95,24 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let next = page.next();
         let found = page.servers.into_iter();
         seen.instances
-            .extend(found.map(|server| server.instance(pair)));
+            .extend(found.map(|server| group::within(members.as_deref(), server.instance(pair))));
         let Some(next) = next else { return Ok(()) };
         pages.turn(&next)?;
         page = first.clone().query("marker", &next).json().await?;
     }
+}
+
+/// The members of the query's server group; `None` if it asks for no group.
+async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
+    let Some(id) = rest.lookup().value(group::KEY) else {
+        return Ok(None);
+    };
+    let all: reply::Groups = rest
+        .get("list server groups", "os-server-groups")
+        .json()
+        .await?;
+    let mut all = all.server_groups.into_iter().map(|one| one.members);
+    let own = all.find(|members| members.contains(&id));
+    own.map(Some)
+        .ok_or_else(|| group::absent(rest, &id, "server group"))
 }

@@ -21,6 +21,16 @@ struct Link {
     rel: String,
 }
 
+#[derive(Debug, Deserialize)]
+pub(super) struct Groups {
+    pub(super) server_groups: Vec<Group>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Group {
+    pub(super) members: Vec<String>,
+}
+
 /// A server.
 #[derive(Debug, Deserialize)]
 pub(super) struct Server {
@@ -57,7 +67,7 @@ impl Server {
     /// entry.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.metadata.unwrap_or_default();
-        let dropped = if tags.get(key).is_none_or(|found| found != value) {
+        let dropped = if !key.is_empty() && tags.get(key).is_none_or(|found| found != value) {
             Some("has not the metadata pair".to_owned())
         } else if self.status != "ACTIVE" {
             Some(format!("is {}", self.status))

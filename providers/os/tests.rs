@@ -82,3 +82,28 @@ fn what_would_turn_the_check_of_certificates_off_is_refused() {
         assert!(parse(wrong).is_err(), "{wrong}");
     }
 }
+
+#[tokio::test]
+async fn a_wrong_password_is_not_repeated_until_the_user_is_locked() {
+    let error = answer(USER, by_password().status(401), "compute")
+        .await
+        .unwrap_err();
+    let pause = std::time::Duration::from_mins(5);
+    assert_eq!(error.retry(), crate::Retry::After(pause));
+}
+
+#[tokio::test]
+async fn a_server_group_is_found_by_one_of_its_members() {
+    let groups = format!(r#"{{"server_groups":[{{"members":["x"]}},{{"members":["{LAST}"]}}]}}"#);
+    let groups = Take::get("/compute/v2.1/os-server-groups").json(&groups);
+    let tape = Tape::play([by_password(), groups].into_iter().chain(list("compute"))).await;
+    let query = format!("provider=os {USER} region=RegionOne group_of={LAST}");
+    let found = tape.resolve(&query).await.unwrap();
+    let outside = crate::Fate::Dropped("is not in the group".to_owned());
+    let inside = found.seen.iter().filter(|(_, fate)| *fate != outside);
+    assert_eq!(
+        inside.map(|(one, _)| one.label()).collect::<Vec<_>>(),
+        [LAST]
+    );
+    tape.finish();
+}

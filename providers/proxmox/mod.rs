@@ -106,6 +106,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = rest.with_header("authorization", &pass);
     let call = rest.get(GUESTS, "api2/json/cluster/resources");
     let list: reply::Data<Vec<reply::Guest>> = call.query("type", "vm").json().await?;
+    if list.data.is_empty() {
+        let hint = "give `VM.Audit` to the token itself, not only to its user";
+        return Err(rest.sees_nothing(GUESTS, hint));
+    }
     let tag = lookup.query.value("tag_name").unwrap_or_default();
     let each = list
         .data

@@ -67,3 +67,14 @@ fn a_token_without_its_parts_is_refused_and_not_shown() {
     let error = Query::parse(&QUERY.replace("a@pve!b=hush", "hush")).unwrap_err();
     assert!(!error.to_string().contains("hush"), "{error}");
 }
+
+#[tokio::test]
+async fn a_token_that_sees_no_guest_gives_no_complete_list() {
+    let list = "GET https://pve:8006/api2/json/cluster/resources?type=vm";
+    let network = Network::default().with(list, 200, r#"{"data":[]}"#);
+    let io = network.io(&FakeFiles::default(), &[]);
+    let error = resolve(&Query::parse(QUERY).unwrap(), &io)
+        .await
+        .unwrap_err();
+    assert_eq!(error.kind(), Kind::Denied, "{error}");
+}

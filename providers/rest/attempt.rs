@@ -152,7 +152,8 @@ fn request(call: &Call<'_>, url: Url) -> Request {
         route: Arc::clone(&call.rest.route),
     };
     if let Some(signer) = &call.rest.signer {
-        signer.sign(&mut request, call.rest.lookup.io.clock().now());
+        let now = call.rest.lookup.io.clock().now();
+        signer.sign(&mut request, call.signed_at.unwrap_or(now));
     }
     request
 }

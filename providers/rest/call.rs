@@ -1,6 +1,7 @@
 //! One call of an API: its request, and the checks of its reply.
 
 use std::fmt;
+use std::time::{Duration, SystemTime};
 
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Url};
@@ -11,6 +12,10 @@ use super::{Rest, attempt};
 use crate::io::Reply;
 use crate::{Kind, ResolveError, decode_text, text};
 
+/// How far the clock may be from the API's before it is blamed for a refused signature. Vendors
+/// allow five minutes or more; Amazon's SDKs use four for the same purpose.
+const SKEW_MAX: Duration = Duration::from_mins(4);
+
 /// A call that is being built.
 #[derive(Clone)]
 pub struct Call<'r> {
@@ -20,6 +25,8 @@ pub struct Call<'r> {
     pub(super) url: Url,
     pub(super) headers: HeaderMap,
     pub(super) body: Vec<u8>,
+    /// The time for the signature, if the machine's clock is wrong.
+    pub(super) signed_at: Option<SystemTime>,
 }
 
 impl fmt::Debug for Call<'_> {
@@ -42,6 +49,7 @@ impl<'r> Call<'r> {
             url,
             headers: rest.headers.clone(),
             body: Vec::new(),
+            signed_at: None,
         }
     }
 
@@ -177,6 +185,23 @@ impl<'r> Call<'r> {
     /// # Cancel safety
     /// Dropping the future closes the connection.
     pub async fn exchange(&self) -> Result<Reply, ResolveError> {
-        Box::pin(attempt::until_settled(self)).await
+        let reply = Box::pin(attempt::until_settled(self)).await?;
+        let Some(time) = self.corrected_time(&reply) else {
+            return Ok(reply);
+        };
+        let again = Self {
+            signed_at: Some(time),
+            ..self.clone()
+        };
+        Box::pin(attempt::until_settled(&again)).await
+    }
+
+    /// The API's time, if it refused a signed call and this machine's clock is far from its own.
+    fn corrected_time(&self, reply: &Reply) -> Option<SystemTime> {
+        self.rest.signer.as_ref()?;
+        let theirs = httpdate::parse_http_date(reply.header("date")?).ok()?;
+        let ahead = theirs.duration_since(self.rest.lookup.io.clock().now());
+        let skew = ahead.unwrap_or_else(|behind| behind.duration());
+        (skew > SKEW_MAX && (self.rest.judge)(reply).is_some()).then_some(theirs)
     }
 }

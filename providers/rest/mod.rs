@@ -252,6 +252,15 @@ impl<'a> Rest<'a> {
         ResolveError::new(kind, self.lookup.query.provider(), operation)
     }
 
+    /// The error for an unfiltered list without any machine, from an API that silently leaves out
+    /// what the caller may not see.
+    pub(crate) fn sees_nothing(&self, operation: &'static str, hint: &str) -> ResolveError {
+        let error = self.error(Kind::Denied, operation);
+        error
+            .with("cause", "the token sees no machine at all")
+            .with("hint", hint)
+    }
+
     /// Removes this crate's secrets from a text of the API.
     fn scrub(&self, text: &str) -> String {
         let mask = |text: String, secret: &Secret| text.replace(secret.reveal(), "****");

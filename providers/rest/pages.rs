@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 
 use reqwest::{Method, Url};
+use serde::de::DeserializeOwned;
 
 use super::{Call, Rest};
 use crate::{Kind, ResolveError};
@@ -58,6 +59,27 @@ impl<'r> Pages<'r> {
         };
         self.turn(url.as_str())?;
         Ok(Call::new(self.rest, Method::GET, self.operation, url))
+    }
+}
+
+impl Call<'_> {
+    /// All entries of a list whose pages link to each other. `split` returns the entries of a page
+    /// and its link. Parameters of this call that a link lacks are sent again.
+    pub(crate) async fn all<P: DeserializeOwned, T>(
+        &self,
+        split: fn(P) -> (Vec<T>, Option<String>),
+    ) -> Result<Vec<T>, ResolveError> {
+        let mut pages = Pages::new(self.rest, self.operation);
+        let (mut call, mut all) = (self.clone(), Vec::new());
+        loop {
+            let (entries, next) = split(call.json().await?);
+            all.extend(entries);
+            let Some(next) = next else { return Ok(all) };
+            call = pages.follow(&next)?;
+            for (name, value) in self.url.query_pairs() {
+                call = call.only_query(&name, &value);
+            }
+        }
     }
 }
 

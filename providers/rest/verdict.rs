@@ -88,7 +88,9 @@ impl Call<'_> {
 /// The fields in which APIs return error messages, most specific first.
 const MESSAGES: &[&str] = &[
     "/error/message",
+    "/error/error_message",
     "/error_description",
+    "/errorMessage",
     "/message",
     "/errors/0/message",
     "/errors/0/reason",

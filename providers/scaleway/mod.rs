@@ -72,6 +72,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("token").await?;
     let rest = Rest::open(lookup, ENDPOINT).await?;
     let zones = zones(&rest).await?;
+    if let Some(project) = lookup.value("project") {
+        machine::searched(lookup, "project", &project);
+    }
     let rest = rest.with_header("x-auth-token", &token);
     let share = lookup.limits.deadline / u32::try_from(zones.len()).unwrap_or(1).max(1);
     let mut found = Vec::new();
@@ -105,7 +108,7 @@ async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
     let told = keys::zones(
         lookup.value("zone").as_deref(),
-        lookup.value("region").as_deref(),
+        lookup.query.value("region"),
     );
     if let Some(zones) = told {
         return Ok(zones);
@@ -116,7 +119,10 @@ async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
             let zones = keys::zones(None, Some(&own.region())).unwrap_or_default();
             (zones, "of the instance's region")
         }
-        None => (vec![keys::FIRST.to_owned()], "as no `region` is given"),
+        None => match keys::zones(None, lookup.value("region").as_deref()) {
+            Some(zones) => (zones, "from SCW_DEFAULT_REGION"),
+            None => (vec![keys::FIRST.to_owned()], "as no `region` is given"),
+        },
     };
     lookup
         .io

@@ -73,7 +73,8 @@ async fn an_instance_searches_its_own_region() {
     }
     let inside = FakeFiles::default().with("/sys/class/dmi/id/sys_vendor", "Scaleway");
     let query = Query::parse(QUERY).unwrap();
-    let found = resolve(&query, &network.io(&inside, &[])).await.unwrap();
+    let io = network.io(&inside, &[("SCW_DEFAULT_REGION", "nl-ams")]);
+    let found = resolve(&query, &io).await.unwrap();
     assert_eq!(
         network.notes.places(),
         ["pl-waw-1, pl-waw-2, pl-waw-3 (of the instance's region)"]

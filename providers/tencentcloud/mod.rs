@@ -6,16 +6,17 @@
 //! another API and are not found.
 
 mod reply;
+mod scaling;
 mod sign;
 #[cfg(test)]
 mod tests;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::machine::{Account, Cloud};
+use crate::machine::{Account, Cloud, group};
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Lookup, Pages, Provider,
-    Query, ResolveError, Rest, Seen,
+    Query, QueryError, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "tencentcloud";
@@ -23,7 +24,7 @@ const NAME: &str = "tencentcloud";
 const ABOUT: About = About {
     finds: "running instances of Tencent Cloud with a tag, in one region",
     credentials: "`access_key_id` and `access_key_secret`, or `TENCENTCLOUD_SECRET_ID` and `TENCENTCLOUD_SECRET_KEY`; the role of the instance",
-    permissions: "`cvm:DescribeInstances`",
+    permissions: "`cvm:DescribeInstances`; for a scaling group also `as:DescribeAutoScalingInstances`",
     link: "https://www.tencentcloud.com/document/api/213/33258",
 };
 
@@ -34,18 +35,28 @@ const KEYS: &[Key] = &[
     Key::optional("address_type", "`private_v4` (default) or `public_v4`")
         .choices(&["private_v4", "public_v4"]),
     Key::optional(
+        "group_of",
+        "id of an instance whose scaling group is wanted; then no tag is needed",
+    ),
+    Key::optional(
         "region",
         "region, such as `ap-guangzhou`; default: that of the instance",
     )
     .variable("TENCENTCLOUD_REGION"),
     Key::secret("security_token", "token of a temporary key pair").variable("TENCENTCLOUD_TOKEN"),
-    Key::filled("tag_key", "key of the tag to match"),
-    Key::required("tag_value", "value of the tag to match"),
+    Key::optional("tag_key", "key of the tag to match"),
+    Key::optional("tag_value", "value of the tag to match"),
 ];
 
 const ENDPOINT: &str = "https://cvm.tencentcloudapi.com";
 
 const OPERATION: &str = "DescribeInstances";
+
+const ACTION: sign::Action = sign::Action {
+    service: "cvm",
+    version: "2017-03-12",
+    name: OPERATION,
+};
 
 /// Instances on a page, the most that the API returns.
 const PAGE: usize = 100;
@@ -67,6 +78,10 @@ impl Provider for TencentCloud {
         &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
     }
 
+    fn check(&self, query: &Query) -> Result<(), QueryError> {
+        group::check(query, &["tag_key", "tag_value"])
+    }
+
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
         &[AddressKind::PrivateV4]
     }
@@ -84,17 +99,29 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;
     let account = Account::find(&rest, Cloud::Tencent).await?;
     let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
-    let rest = rest.signed_by(sign::Tc3(account));
+    let machines = rest.clone().signed_by(sign::Tc3(account.clone(), ACTION));
+    if let Some(id) = lookup.query.value(group::KEY) {
+        for ids in scaling::members(&rest, account, id).await?.chunks(PAGE) {
+            list(&machines, ("InstanceIds", json!(ids)), seen).await?;
+        }
+        return Ok(());
+    }
     let tag = format!("tag:{}", lookup.query.value("tag_key").unwrap_or_default());
     let value = lookup.query.value("tag_value").unwrap_or_default();
-    let mut pages = Pages::new(&rest, OPERATION);
+    let filters = json!([{"Name": tag, "Values": [value]}]);
+    list(&machines, ("Filters", filters), seen).await
+}
+
+/// Adds the instances that one field of the request selects.
+async fn list(
+    rest: &Rest<'_>,
+    (field, wanted): (&str, Value),
+    seen: &mut Seen,
+) -> Result<(), ResolveError> {
+    let mut pages = Pages::new(rest, OPERATION);
     let mut offset = 0;
     loop {
-        let body = json!({
-            "Filters": [{"Name": tag, "Values": [value]}],
-            "Limit": PAGE,
-            "Offset": offset,
-        });
+        let body = json!({field: wanted, "Limit": PAGE, "Offset": offset});
         let page: reply::Reply = rest.post(OPERATION, "").body(&body)?.json().await?;
         let page = page.response;
         offset += page.instance_set.len();
@@ -102,7 +129,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let last = page.instance_set.last();
         let last = last.map_or_else(String::new, |one| one.instance_id.clone());
         let found = page.instance_set.into_iter();
-        seen.instances.extend(found.map(reply::Machine::instance));
+        seen.instances
+            .extend(found.map(|one| group::tagged(rest.lookup().query, one.instance())));
         let is_over = offset >= page.total_count;
         if !is_over || !last.is_empty() {
             pages.turn(&last)?;

@@ -4,40 +4,47 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 
-use super::OPERATION;
 use crate::auth::{self, Signer, hmac_sha256, sha256};
 use crate::io::Request;
 use crate::machine::{Account, KeyPair};
 use crate::time::rfc3339;
 
-/// The version of the API.
-const VERSION: &str = "2017-03-12";
+/// A call of one of the vendor's APIs.
+#[derive(Debug)]
+pub(super) struct Action {
+    pub(super) service: &'static str,
+    pub(super) version: &'static str,
+    pub(super) name: &'static str,
+}
 
 /// Signs with an account's access key.
 #[derive(Debug)]
-pub(super) struct Tc3(pub(super) Account);
+pub(super) struct Tc3(pub(super) Account, pub(super) Action);
 
 impl Signer for Tc3 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
         let kind = request.headers.get(CONTENT_TYPE);
         let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
         let host = auth::host(request);
-        let pass = authorization(&self.0.pair, [kind, &host], &request.body, now);
+        let pass = authorization(
+            &self.0.pair,
+            [self.1.service, kind, &host],
+            &request.body,
+            now,
+        );
         let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         let seconds = since.as_secs().to_string();
-        let token = self
-            .0
-            .pair
-            .token
-            .as_ref()
-            .map(super::super::secret::Secret::reveal);
+        let token = self.0.pair.token.as_ref().map(crate::Secret::reveal);
         for (name, value) in [
             (AUTHORIZATION, Some(pass.as_str())),
-            (HeaderName::from_static("x-tc-action"), Some(OPERATION)),
+            (HeaderName::from_static("x-tc-action"), Some(self.1.name)),
             (HeaderName::from_static("x-tc-region"), Some(&self.0.region)),
             (HeaderName::from_static("x-tc-timestamp"), Some(&seconds)),
             (HeaderName::from_static("x-tc-token"), token),
-            (HeaderName::from_static("x-tc-version"), Some(VERSION)),
+            (
+                HeaderName::from_static("x-tc-version"),
+                Some(self.1.version),
+            ),
         ] {
             if let Some(value) = value.and_then(|value| HeaderValue::from_str(value).ok()) {
                 request.headers.insert(name, value);
@@ -47,20 +54,25 @@ impl Signer for Tc3 {
 }
 
 /// The header `authorization` for a request to the path `/` without a query string.
-fn authorization(pair: &KeyPair, [kind, host]: [&str; 2], body: &[u8], now: SystemTime) -> String {
+fn authorization(
+    pair: &KeyPair,
+    [service, kind, host]: [&str; 3],
+    body: &[u8],
+    now: SystemTime,
+) -> String {
     let signed = "content-type;host";
     let headers = format!("content-type:{kind}\nhost:{host}\n");
     let canonical = format!("POST\n/\n\n{headers}\n{signed}\n{}", sha256(body));
     let date: String = rfc3339(now).chars().take(10).collect();
     let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    let scope = format!("{date}/cvm/tc3_request");
+    let scope = format!("{date}/{service}/tc3_request");
     let text = format!(
         "TC3-HMAC-SHA256\n{}\n{scope}\n{}",
         since.as_secs(),
         sha256(canonical.as_bytes())
     );
     let first = format!("TC3{}", pair.secret.reveal()).into_bytes();
-    let parts = [date.as_str(), "cvm", "tc3_request", &text];
+    let parts = [date.as_str(), service, "tc3_request", &text];
     let signature = parts
         .iter()
         .fold(first, |key, part| hmac_sha256(&key, part));
@@ -83,7 +95,11 @@ mod tests {
             secret: Secret::new("Gu5t9xGARNpq86cd98joQYCN3EXAMPLE"),
             token: None,
         };
-        let head = ["application/json; charset=utf-8", "cvm.tencentcloudapi.com"];
+        let head = [
+            "cvm",
+            "application/json; charset=utf-8",
+            "cvm.tencentcloudapi.com",
+        ];
         let body = r#"{"Limit": 1, "Filters": [{"Values": ["\u672a\u547d\u540d"], "Name": "instance-name"}]}"#;
         let now = UNIX_EPOCH + Duration::from_secs(1_551_113_065);
         assert_eq!(

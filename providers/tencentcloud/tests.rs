@@ -18,13 +18,14 @@ fn body(offset: usize) -> String {
 
 #[tokio::test]
 async fn both_pages_are_read_and_each_request_is_signed() {
-    let take = |offset| {
-        let take = Take::post("/").body(&body(offset));
-        take.header("x-tc-action", "DescribeInstances")
+    let request = |offset| {
+        let request = Take::post("/").body(&body(offset));
+        request
+            .header("x-tc-action", "DescribeInstances")
             .header("x-tc-region", "ap-guangzhou")
             .header("x-tc-version", "2017-03-12")
     };
-    let tape = Tape::play([take(0).json(PAGE_1), take(2).json(PAGE_2)]).await;
+    let tape = Tape::play([request(0).json(PAGE_1), request(2).json(PAGE_2)]).await;
     let answer = tape.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
     assert_eq!(shown(&answer), ["172.16.32.78", "172.16.32.80"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is STOPPED"));
@@ -74,7 +75,13 @@ async fn region_and_role_are_those_of_the_instance_and_nobody_else_is_asked() {
         .with("POST https://cvm.tencentcloudapi.com/", 200, &only);
     let inside = FakeFiles::default().with("/sys/class/dmi/id/sys_vendor", "Tencent Cloud");
     let query = Query::parse(QUERY).unwrap();
-    resolve(&query, &network.io(&inside, &[])).await.unwrap();
+    let variables = [
+        ("TENCENTCLOUD_REGION", "ap-tokyo"),
+        ("KUBERNETES_SERVICE_HOST", "10.0.0.1"),
+    ];
+    resolve(&query, &network.io(&inside, &variables))
+        .await
+        .unwrap();
     assert_eq!(
         network.notes.places(),
         ["region ap-seoul (from the instance)"]
@@ -87,4 +94,49 @@ async fn region_and_role_are_those_of_the_instance_and_nobody_else_is_asked() {
     let error = resolve(&query, &io).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials, "{error}");
     assert_eq!(elsewhere.asked(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_scaling_group_is_found_by_one_of_its_instances() {
+    let members = r#"{"Response":{"TotalCount":2,"AutoScalingInstanceSet":[
+        {"InstanceId":"ins-1","AutoScalingGroupId":"asg-1"},
+        {"InstanceId":"ins-2","AutoScalingGroupId":"asg-1"}]}}"#;
+    let request = |name, value| {
+        let body = body(0).replace("tag:role", name).replace("server", value);
+        let request = Take::post("/").body(&body).json(members);
+        request.header("x-tc-action", "DescribeAutoScalingInstances")
+    };
+    let machines =
+        Take::post("/").body(r#"{"InstanceIds":["ins-1","ins-2"],"Limit":100,"Offset":0}"#);
+    let machines = machines.json(&PAGE_1.replace("\"TotalCount\": 3", "\"TotalCount\": 2"));
+    let tape = Tape::play([
+        request("instance-id", "ins-1"),
+        request("auto-scaling-group-id", "asg-1"),
+        machines,
+    ])
+    .await;
+    let query = format!("provider=tencentcloud group_of=ins-1 {GIVEN}");
+    assert_eq!(
+        shown(&tape.resolve(&query).await.unwrap()),
+        ["172.16.32.78"]
+    );
+    assert!(tape.asked()[0].headers["authorization"].contains("/as/tc3_request"));
+    tape.finish();
+}
+
+#[tokio::test]
+async fn a_signature_by_a_wrong_clock_is_made_again_with_the_time_of_the_api() {
+    let expired = r#"{"Response":{"Error":{"Code":"AuthFailure.SignatureExpire"}}}"#;
+    let none = r#"{"Response":{"TotalCount":0,"InstanceSet":[]}}"#;
+    let tape = Tape::play([
+        Take::post("/")
+            .json(expired)
+            .reply_header("date", "Thu, 01 Jan 2026 01:00:00 GMT"),
+        Take::post("/")
+            .header("x-tc-timestamp", "1767229200")
+            .json(none),
+    ])
+    .await;
+    tape.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
+    tape.finish();
 }

@@ -12,13 +12,15 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use futures_util::StreamExt as _;
 use futures_util::stream;
 use serde_json::json;
 
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Provider,
-    Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Pace,
+    Provider, Query, ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "vsphere";
@@ -66,6 +68,14 @@ impl Provider for VSphere {
             AddressKind::PublicV4,
             AddressKind::PublicV6,
         ]
+    }
+
+    fn pace(&self, _query: &Query) -> Pace {
+        // By default vCenter locks a user after five failed logins within three minutes.
+        Pace {
+            refused: Duration::from_mins(5),
+            ..Pace::default()
+        }
     }
 
     fn read<'a>(

@@ -51,7 +51,8 @@ impl Machine {
         } else {
             None
         };
-        let parse = |text: Option<String>| text?.parse().ok();
+        // An instance without a public address has 0.0.0.0.
+        let parse = |text: Option<String>| text.filter(|text| text != "0.0.0.0")?.parse().ok();
         let private = parse(self.internal_ip).map(Address::private);
         let public = [self.main_ip, self.v6_main_ip].into_iter();
         let public = public.filter_map(parse).map(Address::public);

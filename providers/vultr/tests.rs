@@ -7,10 +7,10 @@ const PAGE_2: &str = include_str!("testdata/page_2.json");
 
 #[tokio::test]
 async fn both_pages_give_the_private_addresses_of_what_runs_and_has_the_tag() {
-    let take = |target: &str| Take::get(target).header("authorization", "Bearer hush");
+    let request = |target: &str| Take::get(target).header("authorization", "Bearer hush");
     let first = "/v2/instances?per_page=500&tag=role%3Aserver&region=ewr";
     let second = format!("{first}&cursor=bmV4dF9fMTIzNA%3D%3D");
-    let tape = Tape::play([take(first).json(PAGE_1), take(&second).json(PAGE_2)]).await;
+    let tape = Tape::play([request(first).json(PAGE_1), request(&second).json(PAGE_2)]).await;
     let query = "provider=vultr tag=role:server region=ewr api_key=hush";
     let answer = tape.resolve(query).await.unwrap();
     assert_eq!(shown(&answer), ["10.1.96.5", "10.1.96.7"]);
@@ -19,4 +19,15 @@ async fn both_pages_give_the_private_addresses_of_what_runs_and_has_the_tag() {
     assert_eq!(fate(&answer, "server-ams"), dropped("is in the region ams"));
     assert_eq!(answer.contacts[0].zone.as_deref(), Some("ewr"));
     tape.finish();
+}
+
+#[tokio::test]
+async fn an_instance_without_a_public_address_is_no_gap() {
+    let page = r#"{"instances":[{"id":"a","region":"ewr","power_status":"running","tags":["a"],"main_ip":"0.0.0.0"}],"meta":{"links":{"next":""}}}"#;
+    let tape = Tape::play([Take::get("/v2/instances?per_page=500&tag=a").json(page)]).await;
+    let answer = tape
+        .resolve("provider=vultr tag=a api_key=hush")
+        .await
+        .unwrap();
+    assert!(answer.contacts.is_empty() && answer.is_complete());
 }

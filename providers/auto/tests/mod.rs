@@ -1,6 +1,9 @@
 //! Simulated machines in each cloud, from their firmware strings to the list of their group.
 
-use super::own::{self, Group, Own, group_of_google, service};
+mod groups;
+
+use super::own::{self, Group, Own, group_of_google};
+use super::pod::service;
 use crate::machine::Cloud;
 use crate::machine::tests::Network;
 use crate::provider::Lookup;
@@ -58,8 +61,6 @@ async fn where_there_are_no_groups_the_error_says_what_to_write_and_nobody_is_as
         ("Linode", "`role:server`"),
         ("Scaleway", "`role:server`"),
         ("Vultr", "`role:server`"),
-        ("DigitalOcean", "`role:server`"),
-        ("UpCloud", "upctl server list"),
         ("VMware, Inc.", "provider=vsphere host="),
     ];
     for (vendor, wanted) in rows {
@@ -93,7 +94,8 @@ async fn a_tag_becomes_an_ordinary_query_that_each_step_shows() {
     assert_eq!(
         network.notes.steps(),
         [
-            "recognised DigitalOcean by sys_vendor",
+            "recognised DigitalOcean by sys_vendor \"DigitalOcean\"",
+            "this machine is 1",
             "asks provider=digitalocean region=nyc3 tag_name=role:server"
         ]
     );
@@ -139,7 +141,7 @@ async fn a_missing_token_is_told_with_what_it_must_be_good_for() {
 
 #[tokio::test]
 async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
-    let page = include_str!("../aliyun/testdata/page_1.json");
+    let page = include_str!("../../aliyun/testdata/page_1.json");
     let page = page.replace("caeba0bbb2be03f84eb48b699f0a4883", "");
     let meta = "http://100.100.100.200/latest";
     let role = r#"{"AccessKeyId":"a","AccessKeySecret":"hush","SecurityToken":"b"}"#;
@@ -175,7 +177,7 @@ async fn a_pod_finds_its_siblings_by_the_service_that_governs_it() {
     let hosts = "127.0.0.1 localhost\n10.1.2.3\tweb-0.web.default.svc.cluster.local\tweb-0\n";
     let files = FakeFiles::default().with("/etc/hosts", hosts);
     let siblings = ["10.1.2.3", "10.1.2.4"].map(|ip| ip.parse().unwrap());
-    let dns = FakeDns::default().with("web.default.svc.cluster.local", siblings);
+    let dns = FakeDns::default().with("web.default.svc.cluster.local.", siblings);
     let variables = [
         ("KUBERNETES_SERVICE_HOST", "10.0.0.1"),
         ("HOSTNAME", "web-0"),

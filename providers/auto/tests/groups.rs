@@ -1,0 +1,195 @@
+//! Clouds in which only the API knows the group of a machine.
+
+use serde_json::{Value, json};
+
+use super::{META, ask, machine};
+use crate::machine::tests::Network;
+use crate::tape::shown;
+use crate::{FakeFiles, Query, resolve};
+
+/// The query that a machine of this cloud makes, although it has no credentials.
+async fn asked(keys: &str, network: Network) -> String {
+    ask(keys, &network, &FakeFiles::default())
+        .await
+        .unwrap_err();
+    network.notes.steps().pop().unwrap()
+}
+
+#[tokio::test]
+async fn the_machines_id_and_place_go_into_the_query_which_is_noted_even_if_it_fails() {
+    let tencent = "GET http://metadata.tencentyun.com/latest/meta-data";
+    for (cloud, keys) in [
+        ("exoscale", " zone=at-vie-1"),
+        ("os", " project_id=p"),
+        ("tencentcloud", " region=ap-seoul"),
+        ("upcloud", ""),
+    ] {
+        let network = Network::default()
+            .with(&format!("{META}/1.0/meta-data/instance-id"), 200, "i-1")
+            .with(
+                &format!("{META}/1.0/meta-data/availability-zone"),
+                200,
+                "at-vie-1",
+            )
+            .with(
+                &format!("{META}/openstack/latest/meta_data.json"),
+                200,
+                r#"{"uuid":"i-1","project_id":"p"}"#,
+            )
+            .with(
+                &format!("{META}/metadata/v1.json"),
+                200,
+                r#"{"instance_id":"i-1"}"#,
+            )
+            .with(&format!("{tencent}/instance-id"), 200, "i-1")
+            .with(&format!("{tencent}/placement/region"), 200, "ap-seoul");
+        assert_eq!(
+            asked(&format!("cloud={cloud}"), network).await,
+            format!("asks provider={cloud} group_of=i-1{keys}")
+        );
+    }
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn a_task_of_ecs_looks_for_tasks_and_not_for_instances() {
+    assert_eq!(
+        asked("cloud=ecs tag_key=a tag_value=b", Network::default()).await,
+        "asks provider=aws service=ecs tag_key=a tag_value=b"
+    );
+}
+
+#[tokio::test]
+async fn a_droplet_in_no_pool_is_told_to_use_a_tag() {
+    let pools = "GET https://api.digitalocean.com/v2/droplets/autoscale";
+    let network = super::droplets("[]", 1)
+        .with(
+            &format!("{pools}?per_page=200"),
+            200,
+            r#"{"autoscale_pools":[{"id":"p"}]}"#,
+        )
+        .with(
+            &format!("{pools}/p/members?per_page=200"),
+            200,
+            r#"{"droplets":[{"droplet_id":2}]}"#,
+        );
+    let error = ask("", &network, &machine("DigitalOcean"))
+        .await
+        .unwrap_err();
+    assert!(
+        error
+            .to_string()
+            .contains("1 is in no autoscale pool; tag the"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn an_instance_of_ibm_finds_its_group_with_its_own_identity() {
+    let meta = |method, path| format!("{method} http://169.254.169.254/{path}?version=2025-08-26");
+    let (host, query) = (
+        "eu-de.iaas.cloud.ibm.com",
+        "version=2025-08-26&generation=2&limit=100",
+    );
+    let api = |path| format!("GET https://{host}/v1/{path}?{query}");
+    let network = Network::default()
+        .with(
+            &meta("PUT", "identity/v1/token"),
+            200,
+            r#"{"access_token":"own"}"#,
+        )
+        .with(
+            &meta("POST", "identity/v1/iam_tokens"),
+            200,
+            r#"{"access_token":"t0k"}"#,
+        )
+        .with(
+            &meta("GET", "metadata/v1/instance"),
+            200,
+            r#"{"id":"i-2","zone":{"name":"eu-de-1"}}"#,
+        )
+        .with(
+            &api("instances"),
+            200,
+            include_str!("../../ibm/testdata/instances_2.json"),
+        )
+        .with(
+            &api("instance_groups"),
+            200,
+            r#"{"instance_groups":[{"id":"g"}]}"#,
+        )
+        .with(
+            &api("instance_groups/g/memberships"),
+            200,
+            r#"{"memberships":[{"instance":{"id":"i-2"}}]}"#,
+        );
+    let files = FakeFiles::default().with("/sys/class/dmi/id/chassis_asset_tag", "ibmcloud");
+    assert_eq!(
+        shown(&ask("", &network, &files).await.unwrap()),
+        ["10.0.0.2"]
+    );
+    assert!(network.asked().pop().unwrap().ends_with("Bearer t0k"));
+}
+
+/// A pod of a Deployment that is not ready yet.
+fn pod(n: u8, deployment: &str, hash: &str) -> Value {
+    let set = format!("{deployment}-{hash}");
+    json!({
+        "metadata": {
+            "name": format!("{set}-{n}"),
+            "labels": {"pod-template-hash": hash},
+            "ownerReferences": [{"kind": "ReplicaSet", "name": set, "controller": true}],
+        },
+        "status": {
+            "phase": "Running",
+            "podIP": format!("10.1.0.{n}"),
+            "conditions": [{"type": "Ready", "status": "False"}],
+        },
+    })
+}
+
+#[tokio::test]
+async fn a_pod_finds_both_generations_of_its_deployment_before_they_are_ready() {
+    let pods = [
+        pod(1, "web", "a"),
+        pod(2, "web", "b"),
+        pod(3, "web-old", "a"),
+    ];
+    let list = json!({"metadata": {}, "items": pods}).to_string();
+    let api = "GET https://10.0.0.1/api/v1/namespaces/shop/pods";
+    let network = Network::default()
+        .with(&format!("{api}/web-a-1"), 200, &pods[0].to_string())
+        .with(&format!("{api}?limit=500"), 200, &list);
+    let account = |name| format!("/var/run/secrets/kubernetes.io/serviceaccount/{name}");
+    let files = FakeFiles::default()
+        .with(account("token"), "hush")
+        .with(account("namespace"), "shop")
+        .with(account("ca.crt"), "");
+    let io = network.io(
+        &files,
+        &[
+            ("KUBERNETES_SERVICE_HOST", "10.0.0.1"),
+            ("HOSTNAME", "web-a-1"),
+        ],
+    );
+    let answer = resolve(&Query::parse("provider=auto").unwrap(), &io).await;
+    assert_eq!(shown(&answer.unwrap()), ["10.1.0.1", "10.1.0.2"]);
+}
+
+#[test]
+fn a_query_without_tag_and_group_is_refused() {
+    for name in [
+        "digitalocean",
+        "exoscale",
+        "ibm",
+        "os",
+        "tencentcloud",
+        "upcloud",
+    ] {
+        assert!(Query::parse(&format!("provider={name}")).is_err(), "{name}");
+        assert!(
+            Query::parse(&format!("provider={name} group_of=1")).is_ok(),
+            "{name}"
+        );
+    }
+}

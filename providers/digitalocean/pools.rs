@@ -1,0 +1,62 @@
+//! Finds the autoscale pool of a droplet. A droplet does not name its pool, so each pool is asked
+//! for its members. The fields are those of the vendor's client godo, read 2026.
+
+use serde::Deserialize;
+
+use super::PAGE;
+use super::response::Links;
+use crate::machine::group;
+use crate::{ResolveError, Rest, escape};
+
+const PATH: &str = "v2/droplets/autoscale";
+
+#[derive(Debug, Deserialize)]
+struct Page<T> {
+    #[serde(alias = "autoscale_pools")]
+    droplets: Vec<T>,
+    links: Option<Links>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Pool {
+    id: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Member {
+    droplet_id: u64,
+}
+
+impl<T> Page<T> {
+    fn split(self) -> (Vec<T>, Option<String>) {
+        (
+            self.droplets,
+            self.links.as_ref().and_then(Links::next).map(str::to_owned),
+        )
+    }
+}
+
+/// The ids of the droplets in the query's pool; `None` if it asks for no pool.
+pub(super) async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
+    let Some(id) = rest.lookup().value(group::KEY) else {
+        return Ok(None);
+    };
+    let call = rest
+        .get("list autoscale pools", PATH)
+        .query("per_page", PAGE);
+    for pool in call.all(Page::<Pool>::split).await? {
+        let path = format!("{PATH}/{}/members", escape(&pool.id));
+        let call = rest
+            .get("list members of a pool", &path)
+            .query("per_page", PAGE);
+        let members = call.all(Page::<Member>::split).await?;
+        let ids: Vec<String> = members
+            .iter()
+            .map(|one| one.droplet_id.to_string())
+            .collect();
+        if ids.contains(&id) {
+            return Ok(Some(ids));
+        }
+    }
+    Err(group::absent(rest, &id, "autoscale pool"))
+}

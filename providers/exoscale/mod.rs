@@ -1,0 +1,125 @@
+//! Instances of Exoscale with a label, or of an instance pool.
+//!
+//! API v2, as in the vendor's client egoscale, read 2026. Each zone has its own host. Requests are
+//! signed with EXO2-HMAC-SHA256. Lists have no pages. Addresses: public ones in the list of
+//! instances, private ones in the leases of each managed private network.
+
+mod reply;
+mod sign;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use crate::machine::{self, Cloud, group};
+use crate::{
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Provider,
+    Query, QueryError, ResolveError, Rest, Seen, escape,
+};
+
+const ABOUT: About = About {
+    finds: "running instances of Exoscale with a label, or of an instance pool, in one zone",
+    credentials: "`api_key` and `api_secret`, or `EXOSCALE_API_KEY` and `EXOSCALE_API_SECRET`",
+    permissions: "the operations `list-instances` and `get-private-network`",
+    link: "https://openapi-v2.exoscale.com/",
+};
+
+const KEYS: &[Key] = &[
+    Key::optional("api_key", "id of the API key").variable("EXOSCALE_API_KEY"),
+    Key::secret("api_secret", "its secret").variable("EXOSCALE_API_SECRET"),
+    Key::optional("api_secret_file", "file with the secret"),
+    Key::optional(
+        "group_of",
+        "id of an instance whose instance pool is wanted; then no tag is needed",
+    ),
+    Key::optional("tag_key", "key of the label to match"),
+    Key::optional("tag_value", "value of the label to match"),
+    Key::optional(
+        "zone",
+        "zone, such as `ch-gva-2`; default: that of the instance",
+    )
+    .variable("EXOSCALE_ZONE"),
+];
+
+const OPERATION: &str = "list-instances";
+
+/// The provider `exoscale`.
+#[derive(Debug)]
+pub(crate) struct Exoscale;
+
+impl Provider for Exoscale {
+    fn name(&self) -> &'static str {
+        "exoscale"
+    }
+
+    fn about(&self) -> &'static About {
+        &ABOUT
+    }
+
+    fn keys(&self) -> Keys {
+        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
+    }
+
+    fn check(&self, query: &Query) -> Result<(), QueryError> {
+        group::check(query, &["tag_key", "tag_value"])
+    }
+
+    fn order(&self, _query: &Query) -> &'static [AddressKind] {
+        &[AddressKind::PrivateV4, AddressKind::PublicV4]
+    }
+
+    fn read<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        seen: &'a mut Seen,
+    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+        Box::pin(read(lookup, seen))
+    }
+}
+
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let rest = open(lookup).await?;
+    let list: reply::List = rest.get(OPERATION, "v2/instance").json().await?;
+    let members = group::members(
+        &rest,
+        "instance pool",
+        list.instances.iter().map(reply::Machine::pool),
+    )?;
+    let mut networks = BTreeSet::new();
+    let mut found = Vec::new();
+    for machine in list.instances {
+        let of_machine = machine.networks();
+        let instance = group::tagged(lookup.query, machine.instance());
+        let instance = group::within(members.as_deref(), instance);
+        if instance.dropped.is_none() {
+            networks.extend(of_machine);
+        }
+        found.push(instance);
+    }
+    for id in networks {
+        let call = rest.get(
+            "get-private-network",
+            &format!("v2/private-network/{}", escape(&id)),
+        );
+        match call.json::<reply::Network>().await {
+            Ok(network) => network.add_addresses(&mut found),
+            Err(error) => seen.gap(format!("private network {id}"), error),
+        }
+    }
+    seen.instances.extend(found);
+    Ok(())
+}
+
+/// The API of the zone, with signed requests.
+async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
+    let rest = Rest::open(lookup, "https://api.exoscale.com").await?;
+    let key = lookup.value("api_key").ok_or_else(|| {
+        let error = rest.error(Kind::Credentials, "find the credentials");
+        error.with("cause", "no `api_key` or EXOSCALE_API_KEY")
+    })?;
+    let secret = lookup.needed_secret("api_secret").await?;
+    let zone = machine::region(&rest, Cloud::Exoscale, "zone").await?;
+    let host = format!("https://api-{zone}.exoscale.com");
+    let rest = rest.at(lookup.query.value("endpoint").unwrap_or(&host))?;
+    Ok(rest.knowing(&secret).signed_by(sign::Exo2 { key, secret }))
+}

@@ -1,0 +1,90 @@
+//! The format of instances and private networks.
+//!
+//! Pure.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde::Deserialize;
+
+use super::OPERATION;
+use crate::{Address, Instance};
+
+#[derive(Debug, Deserialize)]
+pub(super) struct List {
+    pub(super) instances: Vec<Machine>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Machine {
+    id: String,
+    name: Option<String>,
+    state: String,
+    labels: Option<BTreeMap<String, String>>,
+    manager: Option<Id>,
+    private_networks: Option<Vec<Id>>,
+    public_ip: Option<String>,
+    ipv6_address: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Id {
+    id: String,
+}
+
+/// A private network. Only a managed one has leases.
+#[derive(Debug, Deserialize)]
+pub(super) struct Network {
+    id: String,
+    name: String,
+    leases: Option<Vec<Lease>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Lease {
+    instance_id: Option<String>,
+    ip: IpAddr,
+}
+
+impl Machine {
+    /// Its id, and that of its pool.
+    pub(super) fn pool(&self) -> (&str, Option<&str>) {
+        (&self.id, self.manager.as_ref().map(|pool| pool.id.as_str()))
+    }
+
+    /// The ids of its private networks.
+    pub(super) fn networks(&self) -> Vec<String> {
+        let all = self.private_networks.iter().flatten();
+        all.map(|network| network.id.clone()).collect()
+    }
+
+    /// The instance with its public addresses, marked as left out if it is not running.
+    pub(super) fn instance(self) -> Instance {
+        let public = [self.public_ip, self.ipv6_address].into_iter();
+        let public = public.filter_map(|text| text?.parse().ok());
+        let is_running = matches!(self.state.as_str(), "running" | "migrating");
+        Instance {
+            id: Some(self.id),
+            name: self.name,
+            dropped: (!is_running).then(|| format!("is {}", self.state)),
+            state: Some(self.state),
+            tags: self.labels.unwrap_or_default(),
+            addresses: public.map(Address::public).collect(),
+            ..Instance::from_call(OPERATION)
+        }
+    }
+}
+
+impl Network {
+    /// Gives the instances their addresses in this network.
+    pub(super) fn add_addresses(&self, instances: &mut [Instance]) {
+        for lease in self.leases.iter().flatten() {
+            if let Some(owner) = instances.iter_mut().find(|one| one.id == lease.instance_id) {
+                let address = Address::private(lease.ip).in_network(&self.id);
+                owner.addresses.push(address.in_network(&self.name));
+            }
+        }
+    }
+}

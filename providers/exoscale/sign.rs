@@ -1,0 +1,42 @@
+//! EXO2-HMAC-SHA256, for GET requests without a query string.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use reqwest::header::{AUTHORIZATION, HeaderValue};
+
+use crate::Secret;
+use crate::auth::{Signer, hmac_sha256};
+use crate::io::Request;
+
+/// How long a signature is valid, as in the vendor's client.
+const LIFE: Duration = Duration::from_mins(10);
+
+/// Signs with an API key.
+#[derive(Debug)]
+pub(super) struct Exo2 {
+    pub(super) key: String,
+    pub(super) secret: Secret,
+}
+
+impl Exo2 {
+    /// The header for a request that is valid until this Unix time.
+    pub(super) fn authorization(&self, path: &str, expires: u64) -> String {
+        // The empty lines stand for body, parameters and headers.
+        let text = format!("GET {path}\n\n\n\n{expires}");
+        let signature = BASE64_STANDARD.encode(hmac_sha256(self.secret.reveal().as_bytes(), &text));
+        let key = &self.key;
+        format!("EXO2-HMAC-SHA256 credential={key},expires={expires},signature={signature}")
+    }
+}
+
+impl Signer for Exo2 {
+    fn sign(&self, request: &mut Request, now: SystemTime) {
+        let expires = now.duration_since(UNIX_EPOCH).unwrap_or_default() + LIFE;
+        let header = self.authorization(request.url.path(), expires.as_secs());
+        if let Ok(value) = HeaderValue::from_str(&header) {
+            request.headers.insert(AUTHORIZATION, value);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Instances of IBM Cloud VPC with a tag, or of an instance group.
+//!
+//! VPC API, version 2025-08-26, with one host for each region. An API key, or the trusted profile of
+//! the instance, is exchanged for a token. Pages: 100 entries, by link. Instances do not list their
+//! tags; the Global Search API v3 does. Address: the private IPv4 of the primary interface.
+
+mod reply;
+#[cfg(test)]
+mod tests;
+
+use reqwest::Method;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::machine::{self, Cloud, group};
+use crate::{
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Pages,
+    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen, escape, judge_status,
+};
+
+const ABOUT: About = About {
+    finds: "running instances of IBM Cloud VPC with a tag, or of an instance group, in one region",
+    credentials: "`api_key`, `api_key_file`, `IBMCLOUD_API_KEY`; the default trusted profile of the instance",
+    permissions: "the role `Viewer` on VPC Infrastructure Services",
+    link: "https://cloud.ibm.com/apidocs/vpc/latest",
+};
+
+const KEYS: &[Key] = &[
+    Key::secret("api_key", "API key").variable("IBMCLOUD_API_KEY"),
+    Key::optional("api_key_file", "file with the key"),
+    Key::optional(
+        "group_of",
+        "id of an instance whose instance group is wanted; then no tag is needed",
+    ),
+    Key::optional(
+        "region",
+        "region, such as `eu-de`; default: that of the instance",
+    )
+    .variable("IBMCLOUD_REGION"),
+    Key::optional(
+        "tag_name",
+        "user tag of the instances, such as `role:server`",
+    ),
+];
+
+const IAM: &str = "https://iam.cloud.ibm.com";
+
+const SEARCH: &str = "https://api.global-search-tagging.cloud.ibm.com";
+
+const INSTANCES: &str = "list instances";
+
+const TAGGED: &str = "search for the tag";
+
+/// The provider `ibm`.
+#[derive(Debug)]
+pub(crate) struct Ibm;
+
+impl Provider for Ibm {
+    fn name(&self) -> &'static str {
+        "ibm"
+    }
+
+    fn about(&self) -> &'static About {
+        &ABOUT
+    }
+
+    fn keys(&self) -> Keys {
+        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
+    }
+
+    fn check(&self, query: &Query) -> Result<(), QueryError> {
+        group::check(query, &["tag_name"])
+    }
+
+    fn order(&self, _query: &Query) -> &'static [AddressKind] {
+        &[AddressKind::PrivateV4]
+    }
+
+    fn read<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        seen: &'a mut Seen,
+    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+        Box::pin(read(lookup, seen))
+    }
+}
+
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let iam = Rest::open(lookup, IAM).await?;
+    let region = machine::region(&iam, Cloud::Ibm, "region").await?;
+    let token = token(&iam).await?;
+    let at = |host: &str| {
+        let rest = iam.at(lookup.query.value("endpoint").unwrap_or(host));
+        rest.map(|rest| rest.with_bearer(&token))
+    };
+    let rest = at(&format!("https://{region}.iaas.cloud.ibm.com"))?;
+    let machines: Vec<reply::Machine> = list(&rest, INSTANCES, "v1/instances").await?;
+    if machines.is_empty() {
+        return Err(rest.sees_nothing(
+            INSTANCES,
+            &format!("it needs the role `Viewer` in {region}"),
+        ));
+    }
+    let members = members(&rest).await?;
+    let tagged = match lookup.query.value("tag_name") {
+        Some(tag) => Some(tagged(&at(SEARCH)?, tag).await?),
+        None => None,
+    };
+    for machine in machines {
+        seen.add(group::within(
+            members.as_deref(),
+            machine.instance(tagged.as_deref()),
+        ));
+    }
+    Ok(())
+}
+
+/// A token for the API key, or else for this machine.
+async fn token(iam: &Rest<'_>) -> Result<Secret, ResolveError> {
+    let lookup = iam.lookup();
+    if lookup.secret("api_key").await?.is_none()
+        && let Some(metadata) = machine::inside(iam, Cloud::Ibm).await?
+    {
+        return metadata
+            .ibm_token(Method::POST, "identity/v1/iam_tokens")
+            .await;
+    }
+    let key = lookup.needed_secret("api_key").await?;
+    let iam = iam
+        .clone()
+        .knowing(&key)
+        .with_judge(|reply| match reply.status {
+            400 => Some(Kind::Credentials),
+            _ => judge_status(reply),
+        });
+    let form = [
+        ("grant_type", "urn:ibm:params:oauth:grant-type:apikey"),
+        ("apikey", key.reveal()),
+    ];
+    let call = iam.post("log in", "identity/token").form(&form);
+    Ok(Secret::new(call.json::<reply::Token>().await?.access_token))
+}
+
+async fn list<T: DeserializeOwned>(
+    rest: &Rest<'_>,
+    operation: &'static str,
+    path: &str,
+) -> Result<Vec<T>, ResolveError> {
+    let call = rest.get(operation, path).query("version", "2025-08-26");
+    let call = call.query("generation", "2").query("limit", "100");
+    call.all(reply::Page::split).await
+}
+
+/// The ids of the instances in the query's group; `None` if it asks for no group.
+async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
+    let Some(id) = rest.lookup().value(group::KEY) else {
+        return Ok(None);
+    };
+    for one in list::<reply::Id>(rest, "list instance groups", "v1/instance_groups").await? {
+        let path = format!("v1/instance_groups/{}/memberships", escape(&one.id));
+        let all: Vec<reply::Membership> = list(rest, "list memberships", &path).await?;
+        let ids: Vec<String> = all
+            .into_iter()
+            .filter_map(|one| Some(one.instance?.id))
+            .collect();
+        if ids.contains(&id) {
+            return Ok(Some(ids));
+        }
+    }
+    Err(group::absent(rest, &id, "instance group"))
+}
+
+/// The resource names of the instances with a tag. The search ends with an empty page.
+async fn tagged(rest: &Rest<'_>, tag: &str) -> Result<Vec<String>, ResolveError> {
+    let query = format!("family:is AND type:instance AND tags:{}", json!(tag));
+    let mut body = json!({"fields": ["tags"], "query": query});
+    let mut pages = Pages::new(rest, TAGGED);
+    let mut all = Vec::new();
+    loop {
+        let call = rest
+            .post(TAGGED, "v3/resources/search")
+            .query("limit", "1000");
+        let page: reply::Found = call.body(&body)?.json().await?;
+        let next = page.search_cursor.filter(|_| !page.items.is_empty());
+        all.extend(page.items.into_iter().filter_map(|item| item.with_tag(tag)));
+        let Some(next) = next else { return Ok(all) };
+        pages.turn(&next)?;
+        body = json!({"search_cursor": next, "fields": ["tags"]});
+    }
+}

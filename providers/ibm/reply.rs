@@ -1,0 +1,117 @@
+//! The format of lists, search results and tokens.
+//!
+//! Pure.
+
+use std::net::IpAddr;
+
+use serde::Deserialize;
+
+use super::INSTANCES;
+use crate::{Address, Instance};
+
+#[derive(Deserialize)]
+pub(super) struct Token {
+    pub(super) access_token: String,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Page<T> {
+    #[serde(alias = "instance_groups", alias = "memberships")]
+    instances: Vec<T>,
+    next: Option<Link>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Link {
+    href: String,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Id {
+    pub(super) id: String,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Membership {
+    pub(super) instance: Option<Id>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Machine {
+    id: String,
+    crn: String,
+    name: String,
+    status: String,
+    zone: Option<Zone>,
+    vpc: Option<Id>,
+    primary_network_interface: Option<Interface>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Zone {
+    name: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Interface {
+    primary_ip: Ip,
+}
+
+#[derive(Debug, Deserialize)]
+struct Ip {
+    address: IpAddr,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Found {
+    pub(super) items: Vec<Item>,
+    pub(super) search_cursor: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Item {
+    crn: String,
+    tags: Vec<String>,
+}
+
+impl<T> Page<T> {
+    /// The entries, and the link to the next page.
+    pub(super) fn split(self) -> (Vec<T>, Option<String>) {
+        (self.instances, self.next.map(|link| link.href))
+    }
+}
+
+impl Item {
+    /// Its resource name, if it has this very tag. IBM ignores the case of tags.
+    pub(super) fn with_tag(self, tag: &str) -> Option<String> {
+        let has = self.tags.iter().any(|one| one.eq_ignore_ascii_case(tag));
+        has.then_some(self.crn)
+    }
+}
+
+impl Machine {
+    /// The instance, marked as left out if it is not among the tagged ones or not running.
+    pub(super) fn instance(self, tagged: Option<&[String]>) -> Instance {
+        let dropped = if tagged.is_some_and(|all| !all.contains(&self.crn)) {
+            Some("has not the tag".to_owned())
+        } else {
+            (self.status != "running").then(|| format!("is {}", self.status))
+        };
+        let address = self.primary_network_interface.map(|interface| {
+            let networks = self.vpc.iter().map(|vpc| &vpc.id);
+            networks.fold(
+                Address::private(interface.primary_ip.address),
+                Address::in_network,
+            )
+        });
+        Instance {
+            id: Some(self.id),
+            name: Some(self.name),
+            zone: self.zone.map(|zone| zone.name),
+            state: Some(self.status),
+            addresses: address.into_iter().collect(),
+            dropped,
+            ..Instance::from_call(INSTANCES)
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Replies with the fields of the vendor's API that are read.
+
+use crate::tape::{Take, Tape, dropped, fate, shown};
+
+#[tokio::test]
+async fn a_key_gives_a_token_and_the_search_says_which_instances_have_the_tag() {
+    let list = |start| {
+        let target = format!("/v1/instances?{start}version=2025-08-26&generation=2&limit=100");
+        Take::get(&target).header("authorization", "Bearer t0k")
+    };
+    let login = "grant_type=urn%3Aibm%3Aparams%3Aoauth%3Agrant-type%3Aapikey&apikey=hush";
+    let search =
+        r#"{"fields":["tags"],"query":"family:is AND type:instance AND tags:\"role:server\""}"#;
+    let tape = Tape::play([
+        Take::post("/identity/token")
+            .body(login)
+            .json(r#"{"access_token":"t0k"}"#),
+        list("").json(include_str!("testdata/instances_1.json")),
+        list("start=p2&").json(include_str!("testdata/instances_2.json")),
+        Take::post("/v3/resources/search?limit=1000")
+            .body(search)
+            .json(include_str!("testdata/search.json")),
+    ])
+    .await;
+    let query = "provider=ibm region=eu-de tag_name=role:server api_key=hush";
+    let answer = tape.resolve(query).await.unwrap();
+    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(fate(&answer, "vm-2"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "vm-3"), dropped("is stopped"));
+    tape.finish();
+}

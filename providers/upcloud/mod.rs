@@ -1,0 +1,125 @@
+//! Servers of `UpCloud` with a label, or of a server group.
+//!
+//! API 1.3, as in the vendor's client upcloud-go-api, read 2026. Authentication: a token. One list
+//! has all servers that the account may see, and the addresses of each take another call.
+//! Addresses: in private networks, in the utility network that spans all zones, and public ones.
+
+mod reply;
+#[cfg(test)]
+mod tests;
+
+use futures_util::{StreamExt as _, stream};
+
+use crate::machine::group;
+use crate::{
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Provider,
+    Query, QueryError, ResolveError, Rest, Seen, escape,
+};
+
+const ABOUT: About = About {
+    finds: "started servers of UpCloud with a label, or of a server group",
+    credentials: "`api_token`, `api_token_file`, `UPCLOUD_TOKEN`",
+    permissions: "a token of an account with access to the servers",
+    link: "https://developers.upcloud.com/1.3/8-servers/",
+};
+
+const KEYS: &[Key] = &[
+    Key::secret("api_token", "API token").variable("UPCLOUD_TOKEN"),
+    Key::optional("api_token_file", "file with the token"),
+    Key::optional(
+        "group_of",
+        "id of a server whose server group is wanted; then no tag is needed",
+    ),
+    Key::optional("tag_key", "key of the label to match"),
+    Key::optional("tag_value", "value of the label to match"),
+    Key::optional("zone", "zone, such as `fi-hel2`; default: any"),
+];
+
+const ENDPOINT: &str = "https://api.upcloud.com";
+
+const OPERATION: &str = "list servers";
+
+/// Simultaneous calls. Chosen: the servers of a cluster take one round trip.
+const TOGETHER: usize = 8;
+
+/// The provider `upcloud`.
+#[derive(Debug)]
+pub(crate) struct UpCloud;
+
+impl Provider for UpCloud {
+    fn name(&self) -> &'static str {
+        "upcloud"
+    }
+
+    fn about(&self) -> &'static About {
+        &ABOUT
+    }
+
+    fn keys(&self) -> Keys {
+        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
+    }
+
+    fn check(&self, query: &Query) -> Result<(), QueryError> {
+        group::check(query, &["tag_key", "tag_value"])
+    }
+
+    fn order(&self, _query: &Query) -> &'static [AddressKind] {
+        &[AddressKind::PrivateV4, AddressKind::PublicV4]
+    }
+
+    fn read<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        seen: &'a mut Seen,
+    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+        Box::pin(read(lookup, seen))
+    }
+}
+
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let token = lookup.needed_secret("api_token").await?;
+    let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&token);
+    let list: reply::List = rest.get(OPERATION, "1.3/server").json().await?;
+    let servers = list.servers.server;
+    if servers.is_empty() {
+        return Err(rest.sees_nothing(OPERATION, "give its account access to the servers"));
+    }
+    let members = group::members(
+        &rest,
+        "server group",
+        servers.iter().map(reply::Server::group),
+    )?;
+    let each = servers.into_iter().map(|server| {
+        let instance = group::tagged(lookup.query, server.instance(lookup.query.value("zone")));
+        addressed(&rest, group::within(members.as_deref(), instance))
+    });
+    let each: Vec<_> = each.collect();
+    let mut each = stream::iter(each).buffered(TOGETHER);
+    while let Some((id, instance)) = each.next().await {
+        match instance {
+            Ok(instance) => seen.add(instance),
+            Err(error) => seen.gap(format!("server {id}"), error),
+        }
+    }
+    Ok(())
+}
+
+/// A server with its addresses. For one that is left out, there is no call.
+async fn addressed(
+    rest: &Rest<'_>,
+    instance: Instance,
+) -> (String, Result<Instance, ResolveError>) {
+    let id = instance.label();
+    if instance.dropped.is_some() {
+        return (id, Ok(instance));
+    }
+    let call = rest.get("get server details", &format!("1.3/server/{}", escape(&id)));
+    let addresses = call.json().await.map(reply::Details::addresses);
+    (
+        id,
+        addresses.map(|addresses| Instance {
+            addresses,
+            ..instance
+        }),
+    )
+}
