@@ -104,7 +104,8 @@ impl Waiting {
             Self::Servers { here, expect } => {
                 let expect = usize::try_from(*expect).unwrap_or(usize::MAX);
                 let more = expect.saturating_sub(here.len());
-                vec![format!("{more} more servers")]
+                let plural = if more == 1 { "" } else { "s" };
+                vec![format!("{more} more server{plural}")]
             }
             Self::StandBy { proposer } => vec![proposer.to_string()],
             Self::InProgress { proposer, .. } => proposer.iter().map(ToString::to_string).collect(),

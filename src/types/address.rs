@@ -84,6 +84,11 @@ impl FromStr for Address {
         if let Some((_, why)) = SLIPS.iter().find(|(mark, _)| text.contains(*mark)) {
             return Err(fail(why));
         }
+        if text.contains("://") {
+            return Err(fail(
+                "is a URL; write only the host, and the gossip port if it is not 8301",
+            ));
+        }
         let place = match text.split_once('/') {
             Some(("", _)) => return Err(fail("empty node name before the slash")),
             Some((network, bits)) if is_range(network, bits) => {

@@ -64,6 +64,33 @@ async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth(
 }
 
 #[tokio::test]
+async fn the_first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_second() {
+    let (world, browser) = (World::new(), Browser::start().await);
+    let servers = [1, 2, 3].map(|n| world.of_three(n));
+    servers[0].ready().await;
+    for batch in 0..10 {
+        let node = |n| json!({"Node": format!("node-{batch}-{n}"), "Address": "192.0.2.1"});
+        let all: Value = (0..100)
+            .map(|n| json!({"Node": {"Verb": "set", "Node": node(n)}}))
+            .collect();
+        let (status, body) = servers[0]
+            .ask("PUT /v1/txn", all.to_string().as_bytes())
+            .await;
+        assert_eq!(status, 200, "{}", String::from_utf8_lossy(&body));
+    }
+    let is_complete = "document.querySelector('.verdict.good') && document.querySelectorAll('tbody tr.good').length === 3 && performance.now()";
+    // The quickest of three: the first also waits for the browser to start and for server health.
+    let mut times = Vec::new();
+    for _ in 0..3 {
+        let tab = browser.tab().await;
+        tab.open(&servers[0].page("")).await;
+        times.push(tab.until(is_complete).await.as_f64().unwrap());
+    }
+    println!("the first page was complete after {times:.0?} ms");
+    assert!(times.iter().any(|ms| *ms < 1_000.0), "{times:?}");
+}
+
+#[tokio::test]
 async fn of_a_hundred_thousand_keys_a_thousand_are_shown_and_typing_asks_the_server() {
     let (world, browser) = (World::new(), Browser::start().await);
     let agent = world.alone().await;

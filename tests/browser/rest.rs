@@ -64,7 +64,7 @@ async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
         passes(&tab, Duration::from_mins(1)).await;
         let count = tab.seen().requests.len();
         println!("`/ui/{path}` at rest: {count} requests a minute");
-        assert!(count <= 31, "{path}: {:?}", tab.seen().requests);
+        assert!(count <= 30, "{path}: {:?}", tab.seen().requests);
     }
     let hide = "Object.defineProperty(document, 'hidden', { get: () => true, configurable: true }); document.dispatchEvent(new Event('visibilitychange')); 1";
     tab.run(hide).await;

@@ -19,10 +19,7 @@ async fn a_voter_that_is_killed_is_named_with_how_many_more_may_fail() {
     tab.shows("2 of 3 voters are here. No other may fail").await;
     let row = "[...document.querySelectorAll('tbody tr')].find((row) => row.innerText.startsWith('n3'))?.innerText";
     let row = tab.run(row).await;
-    assert!(
-        row.as_str().unwrap().contains("a vote that is missing"),
-        "{row}"
-    );
+    assert!(row.as_str().unwrap().contains("voter is down"), "{row}");
     drop(second);
 }
 
@@ -58,14 +55,14 @@ async fn each_way_in_which_gossip_and_raft_differ_has_its_words() {
     tab.shows("10 entries").await;
     let rows = tab.run("Object.fromEntries([...document.querySelectorAll('tbody tr')].map((row) => [row.cells[0].innerText.trim().split(/\\s/)[0], row.innerText]))").await;
     for (name, texts) in [
-        ("leads", &["leader", "healthy", "leads", "nothing"][..]),
+        ("leads", &["leader", "healthy", "0 entries"][..]),
         ("slow", &["not healthy", "12ms", "10 entries"]),
-        ("failed", &["failed", "a vote that is missing"]),
+        ("failed", &["failed", "voter is down"]),
         (
             "(unknown)",
             &[
                 "not known",
-                "a vote that nobody can give",
+                "unknown voter",
                 "quorate operator raft remove-peer -id=id-7",
             ],
         ),
@@ -73,7 +70,7 @@ async fn each_way_in_which_gossip_and_raft_differ_has_its_words() {
             "new",
             &[
                 "alive",
-                "waits to be taken in",
+                "not yet a Raft peer",
                 "joining: waiting to be added",
             ],
         ),

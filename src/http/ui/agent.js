@@ -33,16 +33,16 @@ function founding(told) {
   if (!told) return null;
   const { Expect: expect, Here: all, Silent: silent, Proposer: proposer, Cluster: cluster } = told;
   const free = Math.max(0, Math.min(expect ?? 0, 9) - all.length);
-  return panel("Founding the cluster", "agent/why",
+  return panel("Bootstrap", "agent/why",
     expect
       ? h("p", {}, h("b", {}, `${all.length} of ${expect}`), " servers are here.")
-      : h("p", {}, "This server founds nothing; it waits until a cluster takes it in."),
+      : h("p", {}, "This server has no bootstrap_expect; it waits to be added to a cluster."),
     h("ul", { class: "places" },
       all.map((name) => h("li", { class: "taken" }, name)),
       Array.from({ length: free }, () => h("li", {}, "missing"))),
     (proposer || silent.length > 0 || cluster) && h("dl", { class: "pairs" },
-      proposer && [h("dt", {}, "Proposes it"), h("dd", {}, proposer)],
-      silent.length > 0 && [h("dt", {}, "Gives no consent"), h("dd", {}, names(silent))],
+      proposer && [h("dt", {}, "Proposer"), h("dd", {}, proposer)],
+      silent.length > 0 && [h("dt", {}, "Has not agreed"), h("dd", {}, names(silent))],
       cluster && [h("dt", {}, "Cluster"), h("dd", {}, cluster)]));
 }
 
@@ -54,14 +54,14 @@ function sources() {
     h("td", { class: "some" }, doing(source)),
     h("td", { class: "some" }, found(source.Found)),
     h("td", { class: "wide" }, failure(source))));
-  return panel("Where it looks for others", "agent/why", table("Sources of addresses", ["Source", "Now", "Last answer", "What went wrong"], rows));
+  return panel("Join sources", "agent/why", table("Sources of addresses", ["Source", "Now", "Last answer", "Last error"], rows));
 }
 
 const DOING = {
-  resolving: "is being asked",
-  joining: "its addresses are being tried",
-  waiting: "waits",
-  resting: "rests",
+  resolving: "looking up",
+  joining: "joining",
+  waiting: "waiting",
+  resting: "idle",
   ended: "not tried again",
 };
 

@@ -105,7 +105,7 @@ function skip(event) {
 
 function bar() {
   return h("header", { key: "bar", class: said.label ? "bar labelled" : "bar" },
-    h("a", { key: "skip", class: "skip", href: "#main", onclick: skip }, "To the content"),
+    h("a", { key: "skip", class: "skip", href: "#main", onclick: skip }, "Skip to content"),
     h("a", { key: "brand", class: "brand", href: links.agent() }, h("span", { class: "logo", "aria-hidden": "true" }), "Quorate"),
     said.label && h("strong", { key: "label", class: "label" }, said.label),
     h("nav", { key: "menu", "aria-label": "Pages" }, MENU.map(([name, own, href]) =>
@@ -126,7 +126,7 @@ function identity() {
       h("span", {}, h("b", {}, self.Config.NodeName)),
       h("span", {}, self.Config.Server ? "server" : "client"),
       h("span", {}, cluster ? ["cluster ", short(cluster)] : "in no cluster"),
-      h("span", {}, "version ", self.Config.Version),
+      h("span", {}, "version ", self.Member.Tags.build ?? self.Config.Version),
     ],
     h("span", { class: "open", title: "There is no access control: whoever reaches this address may read and change keys." }, "no token needed"),
     h("a", { class: "end", href: links.settings(), "aria-current": here.page === "settings" ? "page" : null }, "Settings"));
@@ -188,7 +188,7 @@ const elsewhere = (name) => ({
 
 pages.absent = ({ what }) => ({
   title: "Not here",
-  body: h("p", {}, `Quorate has not got ${what}. `, h("a", { href: links.agent() }, "Go to this agent")),
+  body: h("p", {}, `Quorate does not have ${what}. `, h("a", { href: links.agent() }, "Go to this agent")),
 });
 
 pages.settings = () => ({
@@ -197,8 +197,8 @@ pages.settings = () => ({
     h("p", { class: "faint" }, "Kept in this browser only."),
     h("label", { class: "field" }, h("span", {}, "Colours"),
       h("select", { once: (node) => { node.value = settings.theme; }, onchange: (event) => set("theme", event.target.value) },
-        h("option", { value: "system" }, "As the system"), h("option", { value: "light" }, "Light"), h("option", { value: "dark" }, "Dark"))),
+        h("option", { value: "system" }, "System default"), h("option", { value: "light" }, "Light"), h("option", { value: "dark" }, "Dark"))),
     h("label", { class: "tick" },
       h("input", { type: "checkbox", once: (node) => { node.checked = settings.live; }, onchange: (event) => set("live", event.target.checked) }),
-      "Keep what is shown up to date")),
+      "Update automatically")),
 });

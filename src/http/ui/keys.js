@@ -17,12 +17,12 @@ pages.keys = ({ prefix }) => {
     title: prefix || "Keys",
     body: panel(prefix ? "In this folder" : "All keys", path,
       crumbs(prefix),
-      h("div", { key: "tools", class: "tools" }, search("Begins with"),
+      h("div", { key: "tools", class: "tools" }, search("Prefix"),
         h("span", { class: "faint" }, count(names.length, "name")),
         h("a", { class: "button", href: links.create(prefix) }, "New key"),
         prefix.endsWith("/") && h("button", { type: "button", class: "danger quiet", onclick: () => askDeleteFolder(prefix) }, "Delete folder")),
       trouble(answer),
-      answer.value !== undefined && !names.length && h("p", { key: "none", class: "faint" }, text ? "No name begins so." : "No keys here."),
+      answer.value !== undefined && !names.length && h("p", { key: "none", class: "faint" }, text ? "No name begins with that." : "No keys here."),
       names.length > 0 && table("Names", ["Name", "Kind"], cut(names, KEYS_MOST, 2, (name) => keyRow(name, prefix)))),
   };
 };

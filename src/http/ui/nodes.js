@@ -85,11 +85,11 @@ pages.node = ({ name }) => {
             ],
             node && [
               fact("Address", node.Address),
-              Object.entries(node.TaggedAddresses ?? {}).map(([kind, address]) => fact(kind, address)),
+              Object.entries(node.TaggedAddresses ?? {}).filter(([, address]) => address !== node.Address).map(([kind, address]) => fact(kind, address)),
             ])),
         node && Object.keys(node.Meta ?? {}).length > 0 && panel("Metadata", "", h("dl", { class: "pairs" },
           Object.entries(node.Meta).map(([key, value]) => fact(key, value))))),
-      node && panel("Services on it", "", node.Services?.length
+      node && panel("Services", "", node.Services?.length
         ? table("Services", ["Service", "Id", "Address", "Tags"], node.Services.map((one) => h("tr", { key: one.ID },
           h("th", { scope: "row" }, h("a", { href: links.page("services", one.Service) }, one.Service)),
           h("td", {}, one.ID), h("td", {}, withPort(one.Address || node.Address, one.Port)), h("td", {}, tags(one.Tags)))))

@@ -1,22 +1,22 @@
 // The servers, as gossip sees them and as raft counts them, side by side: what one of the two does not
 // know is mostly what is wrong.
 
-pages.servers = () => ({ title: "Servers", body: serversPanel() });
+pages.servers = () => ({ title: "Servers", body: serversPanel("Gossip and Raft") });
 
 const ALIVE = 1;
 const GOSSIP = { 1: "alive", 2: "leaving", 3: "left", 4: "failed" };
 
-function serversPanel() {
+function serversPanel(title = "Servers") {
   const members = ask(`agent/members?filter=${part("Tags.role == consul")}`);
   const peers = ask("operator/raft/configuration?stale");
   const health = ask("operator/autopilot/state");
   const words = ask("operator/why");
   const rows = joined(members.value ?? [], peers.value?.Servers ?? [], Object.values(health.value?.Servers ?? {}), words.value ?? []);
   const last = Math.max(0, ...rows.map((row) => row.health?.LastIndex ?? 0));
-  return panel("Servers", "operator/autopilot/state",
+  return panel(title, "operator/autopilot/state",
     summary(rows, peers, health),
     trouble(members, peers),
-    rows.length > 0 && table("Servers of this cluster", ["Name", "Votes", "Gossip", "State", "Last contact", "Behind by", "Address", "Version"],
+    rows.length > 0 && table("Servers of this cluster", ["Name", "Voter", "Gossip", "State", "Last contact", "Behind by", "Address", "Version"],
       rows.map((row) => serverRow(row, last, peers.value?.Servers.length > 0))));
 }
 
@@ -50,7 +50,7 @@ function serverRow(row, last, isKnown) {
   const { member, peer, health, word } = row;
   const gossip = member ? GOSSIP[member.Status] ?? "not known" : "not known";
   const said = judge(row, isKnown);
-  const behind = !health || health.LastIndex === 0 ? "not known" : last - health.LastIndex === 0 ? "nothing" : count(last - health.LastIndex, "entry", "entries");
+  const behind = !health || health.LastIndex === 0 ? "not known" : count(last - health.LastIndex, "entry", "entries");
   const address = member ? withPort(member.Addr, member.Tags.port) : peer.Address;
   return h("tr", { key: row.id, class: said.kind },
     h("th", { scope: "row" }, member ? h("a", { href: links.page("nodes", member.Name) }, member.Name) : peer.Node,
@@ -60,9 +60,9 @@ function serverRow(row, last, isKnown) {
     h("td", { class: "wide" }, state(said.kind, said.text),
       said.more && h("p", { key: "more", class: "error" }, said.more),
       word?.Code && word.Code !== "ready" && h("p", { key: "word", class: "error" }, h("b", {}, word.Code), ": ", word.Line),
-      word?.Error && member?.Status === ALIVE && h("p", { key: "silent", class: "error" }, "It does not say how it does: ", word.Error),
+      word?.Error && member?.Status === ALIVE && h("p", { key: "silent", class: "error" }, "No status from it: ", word.Error),
       said.command && command(said.command)),
-    h("td", { class: "number" }, peer?.Leader ? "leads" : health ? health.LastContact : "not known"),
+    h("td", { class: "number" }, peer?.Leader ? "–" : health ? rounded(health.LastContact) : "not known"),
     h("td", { class: "number" }, peer ? behind : ""),
     h("td", {}, address),
     h("td", {}, member?.Tags.build ?? ""));
@@ -73,12 +73,12 @@ function judge({ member, peer, health, id }, isKnown) {
   const isAlive = member?.Status === ALIVE;
   if (!peer) {
     if (!isKnown) return { kind: "idle", text: isAlive ? "here" : "gone" };
-    return isAlive ? { kind: "idle", text: "waits to be taken in" } : { kind: "idle", text: "gone, and no voter" };
+    return isAlive ? { kind: "idle", text: "not yet a Raft peer" } : { kind: "idle", text: "gone, not a voter" };
   }
   if (!member) {
-    return { kind: "bad", text: "a vote that nobody can give", more: "No member has this id. If it is gone for good, take it out:", command: `quorate operator raft remove-peer -id=${id}` };
+    return { kind: "bad", text: "unknown voter", more: "No member has this id. If it is gone for good, remove it:", command: `quorate operator raft remove-peer -id=${id}` };
   }
-  if (!isAlive) return peer.Voter ? { kind: "bad", text: "a vote that is missing" } : { kind: "warn", text: "gone before it had a vote" };
+  if (!isAlive) return peer.Voter ? { kind: "bad", text: "voter is down" } : { kind: "warn", text: "non-voter is down" };
   const now = withPort(member.Addr, member.Tags.port);
   if (now !== peer.Address) {
     return { kind: "warn", text: "moved", more: `Raft still looks for it at ${peer.Address}. That passes within seconds; if not, see its log.` };

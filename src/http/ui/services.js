@@ -1,4 +1,4 @@
-// The services and their health, the ill ones first.
+// The services and their health, failing ones first.
 
 const CHECK_KINDS = { passing: "good", warning: "warn", critical: "bad", maintenance: "warn" };
 const SERVICES_MOST = 2_000;
@@ -22,13 +22,13 @@ pages.services = () => {
   return {
     title: "Services",
     body: panel("All services", "internal/ui/services",
-      h("p", { key: "checks" }, failing ? [state("bad", `${count(failing, "service")} not well. `), " "] : null, h("a", { href: links.page("checks") }, "Failing checks")),
+      h("p", { key: "checks" }, failing ? [state("bad", `${count(failing, "unhealthy service")}.`), " "] : null, h("a", { href: links.page("checks") }, "Failing checks")),
       h("div", { key: "tools", class: "tools" }, search("Filter"),
         choice("Health", "status", [["", "any"], ["critical", "critical"], ["warning", "warning"], ["passing", "passing"]]),
         h("span", { class: "faint" }, count(kept.length, "service"))),
       trouble(answer),
       answer.value && !all.length && h("p", { key: "none", class: "faint" }, "No service is registered."),
-      all.length > 0 && table("Services", [{ name: "Name", sort: "name" }, "Health", { name: "Instances", sort: "instances" }, "Of them", "Tags"],
+      all.length > 0 && table("Services", [{ name: "Name", sort: "name" }, "Health", { name: "Instances", sort: "instances" }, "Checks", "Tags"],
         cut(kept, SERVICES_MOST, 5, serviceRow))),
   };
 };
@@ -51,7 +51,7 @@ pages.service = ({ name, instance }) => {
       panel("Instances", `health/service/${part(name)}`,
         trouble(answer),
         answer.value && !all.length && h("p", { key: "none" }, "No instance of this service is registered."),
-        all.length > 0 && table("Instances", ["Instance", "Health", "Node", "Address", "Tags", "Metadata"], all.map((one) =>
+        all.length > 0 && table("Instances", ["Instance", "Health", "Node", "Address", "Tags", "Metadata"], cut(all, SERVICES_MOST, 6, (one) =>
           h("tr", { key: `${one.Node.Node} ${one.Service.ID}`, "aria-current": one.Service.ID === instance ? "true" : null },
             h("th", { scope: "row" }, one.Service.ID),
             h("td", {}, state(CHECK_KINDS[worstOf(one)], worstOf(one))),
@@ -80,7 +80,7 @@ function checksTable(checks, none) {
   if (!once.length) return none && h("p", { key: "none", class: "faint" }, none);
   const rank = { critical: 0, warning: 1 };
   once.sort(([a, one], [b, other]) => (rank[one.Status] ?? 2) - (rank[other.Status] ?? 2) || order(a, b));
-  return table("Checks", ["Check", "Status", "Node", "Service", "Output"], once.map(([key, check]) => h("tr", { key },
+  return table("Checks", ["Check", "Status", "Node", "Service", "Output"], cut(once, SERVICES_MOST, 5, ([key, check]) => h("tr", { key },
     h("th", { scope: "row" }, check.Name || check.CheckID),
     h("td", {}, state(CHECK_KINDS[check.Status] ?? "idle", check.Status)),
     h("td", {}, h("a", { href: links.page("nodes", check.Node) }, check.Node)),

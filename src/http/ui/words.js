@@ -17,6 +17,9 @@ function span(seconds) {
   return `${Math.floor(whole / 86400)} d ${Math.floor((whole % 86400) / 3600)} h`;
 }
 
+/** A duration of the API, such as `246.792914ms`, without the digits that nobody reads. */
+const rounded = (text) => text.replace(/\d+\.\d+/, (number) => Number(number).toFixed(number < 10 ? 1 : 0));
+
 const now = () => performance.now();
 
 /** For how long something has been, counted on; `at` is when that was `seconds` ago. */
@@ -70,11 +73,11 @@ const panel = (title, path, ...inside) =>
 function trouble(...answers) {
   const failed = answers.find((answer) => answer.error);
   if (failed) {
-    return h("p", { key: "trouble", class: "trouble" }, state("warn", "Not known now"), ": ", failed.error,
-      failed.value !== undefined && " What is shown is older.");
+    return h("p", { key: "trouble", class: "trouble" }, state("warn", "Unavailable"), ": ", failed.error,
+      failed.value !== undefined && " The last known data is shown.");
   }
   const waits = answers.find((answer) => answer.value === undefined);
-  return waits && h("p", { key: "trouble", class: "faint" }, "Asking; no answer yet.");
+  return waits && h("p", { key: "trouble", class: "faint" }, "Waiting for the answer.");
 }
 
 /** A table that scrolls by itself where it is too wide. */

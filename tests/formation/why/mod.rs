@@ -120,7 +120,7 @@ async fn servers_that_are_too_few_say_how_many_are_missing_and_are_ready_once_th
     let said = all_say(fault, "waiting-for-servers", &[first, second, &client]).await;
     let line = said[0]["Line"].as_str().unwrap().to_owned();
     assert!(line.starts_with("2 of 3 servers are here: "), "{line}");
-    assert_eq!(listed(&said[0], "Missing"), ["1 more servers"]);
+    assert_eq!(listed(&said[0], "Missing"), ["1 more server"]);
     for agent in [first, second, &client] {
         assert_eq!(probes(agent).await, [200, 503, 503]);
         let (_, body) = agent.get("/v1/status/ready").await;
