@@ -13,7 +13,10 @@ use crate::{Address, Instance, place};
 
 /// An entry of a list, in any of its forms.
 #[derive(Debug, Deserialize)]
-#[serde(untagged)]
+#[serde(
+    untagged,
+    expecting = "an entry is neither an address, nor an object with `targets` or `address`"
+)]
 pub(crate) enum Entry {
     /// A target group of Prometheus: several targets that share labels.
     Group {

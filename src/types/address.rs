@@ -231,6 +231,7 @@ mod tests {
         let rows = [
             ("10.0.0.1, 10.0.0.2", "one address per entry"),
             ("10.0.0.1 10.0.0.2", "one address per entry"),
+            ("http://10.0.0.1:8500", "is a URL"),
             ("10.0.0.0/24", "is a range"),
             ("2001:db8::/32", "is a range"),
             ("tag_value=server", "the whole string as one entry"),

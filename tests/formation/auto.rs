@@ -34,7 +34,7 @@ impl Cloud {
 
     /// A machine in this cloud with one firmware string.
     fn machine(self, [name, text]: [&str; 2], variables: &[(&str, &str)]) -> Io {
-        let files = FakeFiles::default().with(format!("/sys/class/dmi/id/{name}"), text);
+        let files = FakeFiles::default().with(&format!("/sys/class/dmi/id/{name}"), text);
         Io::new(
             Environment::fixed(variables.iter().copied()),
             FakeDns::default(),

@@ -162,9 +162,9 @@ async fn a_pod_finds_both_generations_of_its_deployment_before_they_are_ready() 
         .with(&format!("{api}?limit=500"), 200, &list);
     let account = |name| format!("/var/run/secrets/kubernetes.io/serviceaccount/{name}");
     let files = FakeFiles::default()
-        .with(account("token"), "hush")
-        .with(account("namespace"), "shop")
-        .with(account("ca.crt"), "");
+        .with(&account("token"), "hush")
+        .with(&account("namespace"), "shop")
+        .with(&account("ca.crt"), "");
     let io = network.io(
         &files,
         &[

@@ -253,3 +253,39 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
     let [log] = logs.try_into().unwrap();
     (log.file_name(), std::fs::read(log.path()).unwrap())
 }
+
+/// A disk on which no sync ever ends.
+#[derive(Debug)]
+struct NeverSynced;
+
+impl crate::host::Store for NeverSynced {
+    fn read(&self, _file: &str) -> io::Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
+    fn write(&self, _file: &str, _bytes: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn remove(&self, _file: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn append(&self, _entry: Vec<u8>) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn sync(&self) -> futures_util::future::BoxFuture<'static, io::Result<()>> {
+        Box::pin(std::future::pending())
+    }
+
+    fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
+        Ok(Vec::new())
+    }
+}
+
+#[tokio::test]
+async fn a_truncation_is_not_done_before_it_is_on_disk() {
+    let (mut log, _closed) = LogStore::open_journal(Arc::new(NeverSynced)).unwrap();
+    assert!(log.truncate_after(None).now_or_never().is_none());
+}
