@@ -172,7 +172,11 @@ impl CommandLine {
                 };
                 (mask::query(&extra), hint)
             };
-        Some(ConfigError::Arguments { arguments, hint })
+        Some(if hint.is_empty() {
+            ConfigError::Arguments { arguments }
+        } else {
+            ConfigError::MisplacedArguments { arguments, hint }
+        })
     }
 }
 

@@ -139,8 +139,22 @@ pub enum ConfigError {
         max: usize,
     },
     /// Words after the flags.
-    #[error("Unexpected extra arguments: [{arguments}]{hint}")]
+    #[error("Unexpected extra arguments: [{arguments}]")]
     Arguments {
+        /// The words, without secrets.
+        arguments: String,
+    },
+    /// A setting that only Consul has. Version 0.1 reported it; today each has its own verdict.
+    #[error("{place}: invalid config key {key}: Consul has this setting, quorate does not")]
+    NotHere {
+        /// Where it was set.
+        place: String,
+        /// Its name.
+        key: String,
+    },
+    /// Words after the flags, where it is clear what was meant.
+    #[error("Unexpected extra arguments: [{arguments}]{hint}")]
+    MisplacedArguments {
         /// The words, separated by spaces.
         arguments: String,
         /// What was probably meant, if that can be guessed.

@@ -5,6 +5,8 @@
 //! three servers and a client that were stopped with TERM, with snapshots and later log entries,
 //! and every key as the API returned it then.
 
+mod interface;
+mod paths;
 mod programs;
 mod upgrade;
 

@@ -6,19 +6,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_providers::{
-    ADDRESS_KEYS, About, Address, AddressKind, BoxFuture, Cost, Dns, DnsError, Environment, Found,
-    Gap, Host, Http, HttpError, Instance, Io, Key, Keys, Kind, Limits, Lookup, Need, Provider,
-    Query, QueryError, Registry, Reply, Request, ResolveError, Seen,
-};
-// Every public name can still be imported.
-#[expect(unused_imports, reason = "that they are there is what is tested")]
-use quorate_providers::{
-    AddressPolicy, Answer, Broken, Call, Check, Clock, Command, Contact, Exec, ExecError,
-    FakeClock, FakeDns, FakeExec, FakeFiles, Fate, File, FileError, Files, GrammarError, HTTP_KEYS,
-    Identity, Judge, KEYS_MAX, Kept, LOGIN_KEYS, Mistake, Output, PROVIDERS, Pages, Pairs, Picture,
-    Question, RealHttp, Record, RecordData, RecordKind, Rest, Retry, Route, Secret, SystemClock,
-    SystemDns, SystemExec, SystemFiles, TEXT_BYTES_MAX, escape, is_plain, judge_status, redact,
-    resolve, resolve_within, watch,
+    ADDRESS_KEYS, About, Address, AddressKind, Answer, BoxFuture, Cost, Dns, DnsError, Environment,
+    Found, Gap, Host, Http, HttpError, Instance, Io, Key, Keys, Kind, Limits, Lookup, Need,
+    Provider, Query, QueryError, Registry, Reply, Request, ResolveError, Seen,
 };
 
 /// Finds the machines of a rack by their names, and asks an API whether there are more.
@@ -127,8 +117,20 @@ async fn a_program_with_a_provider_and_doors_of_its_own_still_works() {
         .collect();
     assert_eq!(hosts, [&Host::Ip(IpAddr::from([10, 0, 0, 7]))]);
     assert!(!answer.is_complete());
-    let [Gap { part, error }] = answer.gaps.as_slice() else {
-        panic!("{:?}", answer.gaps);
+    // Programs name all fields of these structs, so they cannot get another one.
+    let Answer {
+        contacts: _,
+        gaps,
+        seen: _,
+        fresh_for,
+    } = answer;
+    let seen = Seen {
+        instances: Vec::new(),
+        gaps,
+        fresh_for,
+    };
+    let [Gap { part, error }] = seen.gaps.as_slice() else {
+        panic!("{seen:?}");
     };
     assert_eq!((part.as_str(), error.kind()), ("the API", Kind::Denied));
     assert!(matches!(KEYS[0].need, Need::Required));
