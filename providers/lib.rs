@@ -1,4 +1,4 @@
-//! Resolves `provider=... key=value` strings to addresses, as HashiCorp's go-discover does in Go.
+//! Resolves `provider=... key=value` strings to addresses, as go-discover does in Go.
 //!
 //! ```
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {

@@ -40,7 +40,8 @@ pub(super) struct Machine {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Vpc {
-    vpc_id: Option<String>,
+    #[serde(rename = "VpcId")]
+    id: Option<String>,
     v_switch_id: Option<String>,
     private_ip_address: Option<Addresses>,
 }
@@ -128,10 +129,7 @@ impl Machine {
         };
         let mut addresses = Vec::new();
         if let Some(vpc) = self.vpc_attributes {
-            let ids: Vec<String> = [vpc.vpc_id, vpc.v_switch_id]
-                .into_iter()
-                .flatten()
-                .collect();
+            let ids: Vec<String> = [vpc.id, vpc.v_switch_id].into_iter().flatten().collect();
             let of = |ip| ids.iter().fold(Address::private(ip), Address::in_network);
             addresses.extend(ips(vpc.private_ip_address).map(of));
         }

@@ -80,7 +80,7 @@ fn authorization(
 ) -> String {
     let lines: String = headers
         .iter()
-        .map(|(name, value)| format!("{name}:{value}\n"))
+        .flat_map(|&(name, value)| [name, ":", value, "\n"])
         .collect();
     let names: Vec<&str> = headers.iter().map(|(name, _)| *name).collect();
     let names = names.join(";");

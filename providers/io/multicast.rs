@@ -31,6 +31,9 @@ const GROUPS: [SocketAddr; 2] = [
     ),
 ];
 
+/// The messages that answered a query.
+type Replies = Result<Vec<Vec<u8>>, Arc<io::Error>>;
+
 /// Sends multicast queries.
 pub trait Multicast: fmt::Debug + Send + Sync {
     /// Sends a message, and returns all replies within a time. Dropping the future closes the
@@ -38,11 +41,7 @@ pub trait Multicast: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// If the message could not be sent to any address.
-    fn ask(
-        &self,
-        message: Vec<u8>,
-        time: Duration,
-    ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Arc<io::Error>>>;
+    fn ask(&self, message: Vec<u8>, time: Duration) -> BoxFuture<'_, Replies>;
 }
 
 /// Sends over the system's default interface for multicast, with IPv4 and IPv6.
@@ -67,11 +66,7 @@ impl SystemMulticast {
 }
 
 impl Multicast for SystemMulticast {
-    fn ask(
-        &self,
-        message: Vec<u8>,
-        time: Duration,
-    ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Arc<io::Error>>> {
+    fn ask(&self, message: Vec<u8>, time: Duration) -> BoxFuture<'_, Replies> {
         Box::pin(async move {
             let until = Instant::now() + time;
             let asked = self.groups.iter().map(|group| one(*group, &message, until));
@@ -121,11 +116,7 @@ async fn one(group: SocketAddr, message: &[u8], until: Instant) -> io::Result<Ve
 pub(super) struct Shut;
 
 impl Multicast for Shut {
-    fn ask(
-        &self,
-        _message: Vec<u8>,
-        _time: Duration,
-    ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Arc<io::Error>>> {
+    fn ask(&self, _message: Vec<u8>, _time: Duration) -> BoxFuture<'_, Replies> {
         let error = io::Error::other("multicast is not among the doors of this lookup");
         Box::pin(std::future::ready(Err(Arc::new(error))))
     }

@@ -115,10 +115,10 @@ async fn all<T: DeserializeOwned>(
     let mut found = Vec::new();
     loop {
         found.append(&mut page.data);
-        if page.page >= page.pages {
+        if page.number >= page.pages {
             return Ok(found);
         }
-        let next = (page.page + 1).to_string();
+        let next = (page.number + 1).to_string();
         pages.turn(&next)?;
         page = call.clone().query("page", &next).json().await?;
     }

@@ -14,7 +14,8 @@ use crate::{Address, AddressKind, Instance, Query};
 #[derive(Debug, Deserialize)]
 pub(super) struct Page<T> {
     pub(super) data: Vec<T>,
-    pub(super) page: u64,
+    #[serde(rename = "page")]
+    pub(super) number: u64,
     pub(super) pages: u64,
 }
 

@@ -18,6 +18,7 @@ pub(crate) enum Cloud {
     Scaleway,
     Vultr,
     Exoscale,
+    #[expect(clippy::enum_variant_names, reason = "the vendor's name")]
     UpCloud,
     OpenStack,
     VSphere,

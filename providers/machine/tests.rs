@@ -69,8 +69,14 @@ impl Http for Network {
     }
 }
 
+type Machine = (
+    &'static str,
+    &'static [(&'static str, &'static str)],
+    Option<Cloud>,
+);
+
 /// Facts of machines, and the cloud that they are in.
-const MACHINES: &[(&str, &[(&str, &str)], Option<Cloud>)] = &[
+const MACHINES: &[Machine] = &[
     (
         "EC2 on Nitro",
         &[

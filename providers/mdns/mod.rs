@@ -115,7 +115,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let name = Name::from_utf8(&text).map_err(|cause| error(Kind::Query).with_source(cause))?;
     let time = value("timeout").and_then(|text| time::duration(text).ok());
     let mut left = time.unwrap_or(TIMEOUT);
-    let mut records = Records::of(name);
+    let mut records = Records::of(&name);
     let mut quiet = 0;
     while !left.is_zero() && (records.is_empty() || quiet < QUIET_ROUNDS) {
         let round = left.min(ROUND);
@@ -125,7 +125,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let answers = lookup.io.multicast().ask(question, round).await;
         let answers = answers.map_err(|cause| error(Kind::Unavailable).with_source(cause))?;
         let before = records.len();
-        answers.iter().for_each(|answer| records.take(answer));
+        for answer in &answers {
+            records.take(answer);
+        }
         quiet = if records.len() > before { 0 } else { quiet + 1 };
     }
     if records.is_empty() {

@@ -21,18 +21,21 @@ const CLASS: u16 = 0x8001;
 /// into one packet.
 const QUESTIONS_MAX: usize = 16;
 
+/// Port and host of an instance.
+type Target = (u16, Name);
+
 /// The records of a service. Names are compared without regard to case.
 #[derive(Debug)]
 pub(super) struct Records {
     service: Name,
     /// The instances by name, with port and host once those are known.
-    instances: BTreeMap<Name, Option<(u16, Name)>>,
+    instances: BTreeMap<Name, Option<Target>>,
     addresses: BTreeMap<Name, BTreeSet<IpAddr>>,
 }
 
 impl Records {
     /// Starts without records.
-    pub(super) fn of(service: Name) -> Self {
+    pub(super) fn of(service: &Name) -> Self {
         Self {
             service: service.to_lowercase(),
             instances: BTreeMap::new(),

@@ -35,7 +35,7 @@ struct Realm {
 }
 
 /// Opens the API of the region with signed requests. Also returns the compartment to search.
-pub(super) async fn open<'a>(lookup: Lookup<'a>) -> Result<(Rest<'a>, String), ResolveError> {
+pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), ResolveError> {
     let rest = Rest::open(lookup, &format!("https://iaas.{DOMAIN}")).await?;
     let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
     let profile = profile(lookup).await?;

@@ -11,6 +11,9 @@ use serde_json::Value;
 use super::INSTANCES;
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
+/// The defined tags of one namespace.
+type Namespace = BTreeMap<String, Value>;
+
 /// An instance.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -20,7 +23,7 @@ pub(super) struct Machine {
     lifecycle_state: String,
     availability_domain: Option<String>,
     freeform_tags: Option<BTreeMap<String, String>>,
-    defined_tags: Option<BTreeMap<String, BTreeMap<String, Value>>>,
+    defined_tags: Option<BTreeMap<String, Namespace>>,
 }
 
 /// The connection between a network card and its instance.

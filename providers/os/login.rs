@@ -42,7 +42,7 @@ struct Own {
 }
 
 /// The compute service, with a token.
-pub(super) async fn compute<'a>(lookup: Lookup<'a>) -> Result<Rest<'a>, ResolveError> {
+pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     let given = lookup
         .value("auth_url")
         .or_else(|| lookup.value("endpoint"));

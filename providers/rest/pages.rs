@@ -62,12 +62,15 @@ impl<'r> Pages<'r> {
     }
 }
 
+/// Returns the entries of a page, and its link to the next one.
+type Split<P, T> = fn(P) -> (Vec<T>, Option<String>);
+
 impl Call<'_> {
     /// All entries of a list whose pages link to each other. `split` returns the entries of a page
     /// and its link. Parameters of this call that a link lacks are sent again.
     pub(crate) async fn all<P: DeserializeOwned, T>(
         &self,
-        split: fn(P) -> (Vec<T>, Option<String>),
+        split: Split<P, T>,
     ) -> Result<Vec<T>, ResolveError> {
         let mut pages = Pages::new(self.rest, self.operation);
         let (mut call, mut all) = (self.clone(), Vec::new());

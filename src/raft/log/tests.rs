@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
@@ -258,7 +259,15 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
 #[derive(Debug)]
 struct NeverSynced;
 
-impl crate::host::Store for NeverSynced {
+impl Store for NeverSynced {
+    fn clear(&self, _folder: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn delay(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+
     fn read(&self, _file: &str) -> io::Result<Option<Vec<u8>>> {
         Ok(None)
     }
@@ -275,7 +284,7 @@ impl crate::host::Store for NeverSynced {
         Ok(())
     }
 
-    fn sync(&self) -> futures_util::future::BoxFuture<'static, io::Result<()>> {
+    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(std::future::pending())
     }
 
