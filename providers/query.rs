@@ -78,7 +78,7 @@ const GONE: [(&str, &str); 3] = [
     ),
     (
         "softlayer",
-        "IBM sells its classic infrastructure no more; use `provider=exec` with a script around IBM's program `slcli`, or `provider=dns`",
+        "use `provider=ibm` for IBM Cloud VPC; for the classic infrastructure use `provider=exec` with a script around IBM's program `slcli`, or `provider=dns`",
     ),
     (
         "triton",

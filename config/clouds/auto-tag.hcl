@@ -1,7 +1,7 @@
 # One of three servers that find each other in any cloud, with a tag. The same file on each of them:
 #   quorate agent -config-file config/clouds/auto-tag.hcl
 # Least permission: those of the cloud's own provider.
-# Credentials: those of the cloud's own provider: the machine's identity in AWS, Azure, Google Cloud, Kubernetes, Oracle, Alibaba and Tencent; elsewhere a token, by that provider's variable.
+# Credentials: those of the cloud's own provider: the machine's identity in AWS, Azure, Google Cloud, Kubernetes, Oracle, Alibaba, Tencent and IBM; elsewhere a token, by that provider's variable.
 
 data_dir         = "/var/lib/quorate"
 server           = true

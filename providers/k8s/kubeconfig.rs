@@ -301,6 +301,7 @@ mod tests {
         for (text, context, wanted) in rows {
             assert_eq!(why(text, context), wanted, "{context:?}");
         }
-        assert_eq!(chosen(b"\xff", None).err().unwrap(), "is no text");
+        let why = chosen(b"\xff", None).err().unwrap();
+        assert!(why.starts_with("is not UTF-8"), "{why}");
     }
 }

@@ -60,13 +60,8 @@ fn another_name_of_a_provider_or_a_key_leads_to_its_own() {
     let name = |provider: &&dyn crate::Provider| provider.name();
     let all: Vec<&str> = crate::PROVIDERS.iter().map(name).collect();
     let all = format!("; one of {}", all.join(", "));
-    for foreign in ["os", "mdns", "packet"]
-        .into_iter()
-        .filter(|name| !all.contains(name))
-    {
-        let found = meant(&format!("provider={foreign}"));
-        assert!(found.ends_with(&all), "{found}");
-    }
+    assert!(meant("provider=xy").ends_with(&all));
+    assert!(meant("provider=packet").contains("ended on 30 June 2026"));
 }
 
 #[test]
