@@ -10,6 +10,7 @@ mod catalog;
 mod completion;
 mod connect;
 mod dashes;
+mod debug;
 mod discover;
 mod event;
 mod explain;
@@ -177,6 +178,7 @@ enum Command {
     #[command(subcommand, arg_required_else_help = true)]
     Snapshot(snapshot::Snapshot),
     Watch(watch::Watch),
+    Debug(debug::Record),
     Discover(discover::Discover),
     Keygen(keygen::Keygen),
     Keyring(keyring::Keyring),
@@ -269,6 +271,7 @@ impl Command {
             Self::Lock(lock) => return lock.run(world).await,
             Self::Catalog(catalog) => catalog.run(world).await,
             Self::Services(services) => services.run(world).await,
+            Self::Debug(record) => record.run(world).await,
             Self::Event(event) => event.run(world).await,
             Self::Maint(maint) => maint.run(world).await,
             Self::Monitor(monitor) => monitor.run(world).await,

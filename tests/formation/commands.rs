@@ -1,4 +1,4 @@
-//! Commands against a real agent: services and locks.
+//! Commands against a real agent: services, locks and `debug`.
 
 use std::process::Stdio;
 
@@ -150,5 +150,39 @@ async fn a_lost_lock_stops_the_program_and_its_children() {
     assert_eq!(
         run(&agent, &acquire).await.unwrap(),
         "Success! Lock acquired on: job/.lock\n"
+    );
+}
+
+#[tokio::test]
+async fn debug_saves_an_archive_without_secrets_and_overwrites_nothing() {
+    const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+    let world = World::new();
+    let agent = world.agent(1, &["-encrypt", KEY]);
+    agent.logged("agent running").await;
+    let line = format!(
+        "debug -duration=10ms -output={}",
+        world.path("out").display()
+    );
+    run(&agent, &line).await.unwrap();
+    let file = std::fs::File::open(world.path("out.tar.gz")).unwrap();
+    let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(file));
+    archive.unpack(world.path("unpacked")).unwrap();
+    for (name, part) in [
+        ("agent.json", "DebugConfig"),
+        ("why.json", "Code"),
+        ("host.json", "Memory"),
+        ("members.json", "n1"),
+        ("metrics.json", "Gauges"),
+        ("consul.log", ""),
+    ] {
+        let text = std::fs::read_to_string(world.path("unpacked/out").join(name)).unwrap();
+        assert!(text.contains(part) && !text.contains(KEY), "{name}: {text}");
+    }
+    assert!(!world.path("out").exists());
+    assert!(
+        run(&agent, &line)
+            .await
+            .unwrap_err()
+            .contains("already exists")
     );
 }
