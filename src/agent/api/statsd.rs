@@ -1,6 +1,6 @@
 //! Sends the values of `/v1/agent/metrics` to statsd or Datadog.
 
-use tokio::net::UdpSocket;
+use tokio::net::{UdpSocket, UnixDatagram};
 use tracing::warn;
 
 use crate::host::Refused;
@@ -37,6 +37,14 @@ pub(crate) async fn run(node: impl Node) {
 /// Sends lines, as many in a datagram as fit. The host name is resolved each time, because its
 /// address may change.
 async fn send(addr: &str, lines: &[String]) -> std::io::Result<()> {
+    if let Some(path) = addr.strip_prefix("unix://") {
+        let socket = UnixDatagram::unbound()?;
+        socket.connect(path)?;
+        for line in lines {
+            socket.send(line.as_bytes()).await?;
+        }
+        return Ok(());
+    }
     let found = tokio::net::lookup_host(addr).await?.next();
     let to = found.ok_or_else(|| std::io::Error::other("the name has no address"))?;
     let any = if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
@@ -56,6 +64,19 @@ async fn send(addr: &str, lines: &[String]) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn values_reach_a_unix_socket() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("statsd");
+        let server = UnixDatagram::bind(&path).unwrap();
+        send(&format!("unix://{}", path.display()), &["a:1|g".to_owned()])
+            .await
+            .unwrap();
+        let mut buffer = [0; 5];
+        server.recv(&mut buffer).await.unwrap();
+        assert_eq!(&buffer, b"a:1|g");
+    }
 
     #[tokio::test]
     async fn values_are_sent_in_datagrams_that_are_not_cut() {

@@ -1,6 +1,6 @@
 //! Checks addresses and ports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
@@ -246,7 +246,11 @@ impl Checker<'_> {
             if let Some((other, other_key, _)) = clash {
                 self.report.error(ConfigError::Conflict {
                     text: format!("{name} address {addr} already configured for {other}"),
-                    from: format!("give {key} or {other_key} another port"),
+                    from: if key == *other_key {
+                        "0.0.0.0 and :: include the other addresses; list only one".to_owned()
+                    } else {
+                        format!("give {key} or {other_key} another port")
+                    },
                 });
             }
             taken.push((name, key, addr));
@@ -267,7 +271,7 @@ fn parse_api(text: &str) -> Result<Vec<ApiAddress>, String> {
         Some(path) => Ok(ApiAddress::Socket(path.into())),
         None => parse_ip(word).map(ApiAddress::Ip),
     };
-    text.split_whitespace().map(parse).collect()
+    unique_words(text).map(parse).collect()
 }
 
 /// The IP addresses among them.
@@ -281,7 +285,14 @@ fn ips(addrs: &[ApiAddress]) -> Vec<IpAddr> {
 
 /// Parses IP addresses separated by white space.
 fn parse_ips(text: &str) -> Result<Vec<IpAddr>, String> {
-    text.split_whitespace().map(parse_ip).collect()
+    unique_words(text).map(parse_ip).collect()
+}
+
+/// The words of a text, each once: two templates may produce the same address.
+fn unique_words(text: &str) -> impl Iterator<Item = &str> {
+    let mut seen = BTreeSet::new();
+    text.split_whitespace()
+        .filter(move |word| seen.insert(*word))
 }
 
 /// Parses an IP address. As in Consul, IPv6 may be in brackets.

@@ -20,7 +20,9 @@ impl Checker<'_> {
         DnsConfig {
             addrs: addresses.dns.clone(),
             port: addresses.dns_port,
-            domain: self.domain("domain").unwrap_or_default(),
+            domain: self
+                .domain("domain")
+                .unwrap_or_else(|| "consul.".to_owned()),
             alt_domain: self.domain("alt_domain"),
             recursors: self.recursors(),
             allow_stale: self.get("dns_config.allow_stale"),

@@ -11,6 +11,9 @@ use crate::types::Loose;
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
                           'enable_script_checks' or 'enable_local_script_checks' to true";
 
+/// Types of watches that Consul has for its proxies.
+const MESH_WATCHES: [&str; 3] = ["agent_service", "connect_leaf", "connect_roots"];
+
 /// Checks a block. Returns the checks in it, and whether it wants a proxy.
 type ReadBlock = fn(Loose) -> Result<(Vec<CheckDefinition>, bool), DefinitionError>;
 
@@ -41,6 +44,14 @@ impl Checker<'_> {
             let mut shown = serde_json::to_value(&block).unwrap_or_default();
             if key == "checks" {
                 name_after_id(&mut shown);
+            }
+            let kind = shown.get("type").and_then(Value::as_str);
+            if let Some(kind) = kind.filter(|kind| key == "watches" && MESH_WATCHES.contains(kind))
+            {
+                self.report.warn(format!(
+                    "watches: the type {kind} never fires: there is no service mesh"
+                ));
+                continue;
             }
             let asked = Loose::new(shown.clone()).map_err(DefinitionError::from);
             match asked.and_then(read) {

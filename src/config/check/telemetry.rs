@@ -12,7 +12,10 @@ impl Checker<'_> {
             .iter()
             .filter(|rule| !plain_text(rule).starts_with(['+', '-']))
         {
-            self.refuse("telemetry.prefix_filter", rule, "has to begin with + or -");
+            self.report.warn(format!(
+                "telemetry.prefix_filter: {:?} is ignored; begin it with + or -",
+                plain_text(rule)
+            ));
         }
         TelemetryConfig {
             statsd: self.parse("telemetry.statsd_address", host_and_port),
@@ -22,13 +25,24 @@ impl Checker<'_> {
                 .parse("telemetry.metrics_prefix", prefix)
                 .unwrap_or_default(),
             disable_hostname: self.get("telemetry.disable_hostname"),
-            prefix_filter: filters.iter().map(plain_text).collect(),
+            prefix_filter: filters
+                .iter()
+                .map(plain_text)
+                .filter(|rule| rule.starts_with(['+', '-']))
+                .collect(),
             filter_default: self.get("telemetry.filter_default"),
         }
     }
 }
 
 fn host_and_port(text: &str) -> Result<String, &'static str> {
+    if text.starts_with("unix:///") {
+        return Ok(text.to_owned());
+    }
+    // In Go, an empty host is this machine.
+    if text.starts_with(':') && text.matches(':').count() == 1 {
+        return host_and_port(&format!("127.0.0.1{text}"));
+    }
     let parts = text.rsplit_once(':');
     let is_good = parts.is_some_and(|(host, port)| {
         !host.is_empty() && !host.contains(['/', ' ']) && port.parse::<u16>().is_ok()

@@ -20,7 +20,7 @@ pub(super) const ROWS: &[Setting] = &[
         Kind::Text,
         Logging,
         |c| json!(c.telemetry.dogstatsd),
-        "The same for a server that supports tags, such as Datadog's agent.",
+        "The same for a server that supports tags, such as Datadog's agent; also unix:///path.",
     ),
     Setting::new(
         "telemetry.dogstatsd_tags",

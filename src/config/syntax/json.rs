@@ -5,17 +5,17 @@
 //! of both parsers.
 
 use super::cursor::{Cursor, fail_at};
-use super::{Entry, Spot, SyntaxError, Tree, check_depth, number, quoted};
+use super::{Entry, Format, Spot, SyntaxError, Tree, check_depth, number, quoted};
 
-/// Parses a text.
-pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
+/// Parses a text. As in Consul, JSON in an HCL file may have trailing commas.
+pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
     let mut cursor = Cursor::new(text);
     skip_blank(&mut cursor);
     let opened = cursor.spot();
     if !cursor.eat("{") {
         return cursor.unexpected("`{`");
     }
-    let entries = object(&mut cursor, 1, opened)?;
+    let entries = object(&mut cursor, 1, opened, format)?;
     skip_blank(&mut cursor);
     match cursor.peek() {
         None => Ok(entries),
@@ -28,7 +28,12 @@ fn skip_blank(cursor: &mut Cursor<'_>) {
 }
 
 /// Parses entries until the closing brace. The opening one was read already.
-fn object(cursor: &mut Cursor<'_>, depth: usize, opened: Spot) -> Result<Vec<Entry>, SyntaxError> {
+fn object(
+    cursor: &mut Cursor<'_>,
+    depth: usize,
+    opened: Spot,
+    format: Format,
+) -> Result<Vec<Entry>, SyntaxError> {
     check_depth(depth, opened)?;
     let mut entries = Vec::new();
     skip_blank(cursor);
@@ -47,15 +52,20 @@ fn object(cursor: &mut Cursor<'_>, depth: usize, opened: Spot) -> Result<Vec<Ent
             return cursor.unexpected("`:`");
         }
         skip_blank(cursor);
-        let value = value(cursor, depth)?;
+        let value = value(cursor, depth, format)?;
         entries.push(Entry { key, spot, value });
-        if is_last(cursor, "}", opened)? {
+        if is_last(cursor, "}", opened, format)? {
             return Ok(entries);
         }
     }
 }
 
-fn list(cursor: &mut Cursor<'_>, depth: usize, opened: Spot) -> Result<Tree, SyntaxError> {
+fn list(
+    cursor: &mut Cursor<'_>,
+    depth: usize,
+    opened: Spot,
+    format: Format,
+) -> Result<Tree, SyntaxError> {
     check_depth(depth, opened)?;
     let mut items = Vec::new();
     skip_blank(cursor);
@@ -65,18 +75,29 @@ fn list(cursor: &mut Cursor<'_>, depth: usize, opened: Spot) -> Result<Tree, Syn
     loop {
         skip_blank(cursor);
         let spot = cursor.spot();
-        items.push((spot, value(cursor, depth)?));
-        if is_last(cursor, "]", opened)? {
+        items.push((spot, value(cursor, depth, format)?));
+        if is_last(cursor, "]", opened, format)? {
             return Ok(Tree::List(items));
         }
     }
 }
 
 /// Reads the comma or the closing character after an item. Returns whether it was the closing one.
-fn is_last(cursor: &mut Cursor<'_>, closing: &str, opened: Spot) -> Result<bool, SyntaxError> {
+fn is_last(
+    cursor: &mut Cursor<'_>,
+    closing: &str,
+    opened: Spot,
+    format: Format,
+) -> Result<bool, SyntaxError> {
     skip_blank(cursor);
+    let comma = cursor.spot();
     if cursor.eat(",") {
-        return Ok(false);
+        skip_blank(cursor);
+        let is_trailing = cursor.eat(closing);
+        if is_trailing && !matches!(format, Format::Hcl) {
+            return fail_at(comma, "JSON allows no comma after the last item; remove it");
+        }
+        return Ok(is_trailing);
     }
     if cursor.eat(closing) {
         return Ok(true);
@@ -90,17 +111,17 @@ fn is_last(cursor: &mut Cursor<'_>, closing: &str, opened: Spot) -> Result<bool,
     }
 }
 
-fn value(cursor: &mut Cursor<'_>, depth: usize) -> Result<Tree, SyntaxError> {
+fn value(cursor: &mut Cursor<'_>, depth: usize, format: Format) -> Result<Tree, SyntaxError> {
     let spot = cursor.spot();
     match cursor.peek() {
         Some('"') => quoted::parse_json(cursor).map(Tree::Text),
         Some('{') => {
             cursor.next();
-            object(cursor, depth + 1, spot).map(Tree::Block)
+            object(cursor, depth + 1, spot, format).map(Tree::Block)
         }
         Some('[') => {
             cursor.next();
-            list(cursor, depth + 1, spot)
+            list(cursor, depth + 1, spot, format)
         }
         Some('-' | '0'..='9') => {
             let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '+' | '-');

@@ -102,12 +102,36 @@ impl Format {
     /// The first syntax error, or nesting that is too deep.
     pub(super) fn parse(self, text: &str) -> Result<Vec<Entry>, SyntaxError> {
         let body = text.trim_ascii_start();
-        match self {
+        let parsed = match self {
             _ if body.is_empty() => Ok(Vec::new()),
-            Self::Hcl if body.starts_with('{') => json::parse(text),
+            Self::Hcl if body.starts_with('{') => json::parse(text, self),
             Self::Hcl => hcl::parse(text),
-            Self::Json => json::parse(text),
+            Self::Json => json::parse(text, self),
             Self::Toml => toml::parse(text),
+        };
+        parsed.map_err(|mut error| {
+            if let Some(cause) = self.cause(text, error.spot) {
+                error.why = format!("{}; {cause}", error.why);
+            }
+            error
+        })
+    }
+
+    /// The usual causes of a syntax error in a text that was copied from a web page or a document.
+    fn cause(self, text: &str, spot: Spot) -> Option<&'static str> {
+        let (_, line) = (1..).zip(text.lines()).find(|(at, _)| spot.line.eq(at))?;
+        let rest = (1..)
+            .zip(line.chars())
+            .skip_while(|(at, _)| spot.column.gt(at));
+        let rest: String = rest.map(|(_, c)| c).take(3).collect();
+        match rest.chars().next()? {
+            '\u{a0}' | '\u{200b}' | '\u{202f}' => {
+                Some("replace this non-breaking or invisible space by a plain one")
+            }
+            '\u{2018}'..='\u{201e}' => Some("replace typographic quotes by \""),
+            '`' if rest == "```" => Some("remove the lines of the Markdown code block"),
+            '/' | '#' if matches!(self, Self::Json) => Some("JSON has no comments"),
+            _ => None,
         }
     }
 }

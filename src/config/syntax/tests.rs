@@ -196,9 +196,12 @@ fn json_is_read_strictly() {
             ("[]", "1:1 found '[' where `{` should be"),
             (
                 "{\"a\": 1,}",
-                "1:9 found '}' where a key in quotes should be",
+                "1:8 JSON allows no comma after the last item; remove it",
             ),
-            ("{\"a\": [1,]}", "1:10 found ']' where a value should be"),
+            (
+                "{\"a\": [1,]}",
+                "1:9 JSON allows no comma after the last item; remove it",
+            ),
             ("{\"a\" 1}", "1:6 found '1' where `:` should be"),
             ("{a: 1}", "1:2 found 'a' where a key in quotes should be"),
             ("{\"a\": x}", "1:7 a text needs quotes"),
@@ -291,4 +294,23 @@ fn nesting_is_bounded_in_every_way_of_nesting() {
     let fits = |text: String| Format::Hcl.parse(&text).is_ok();
     assert!(fits(blocks(DEPTH_MAX)) && !fits(blocks(DEPTH_MAX + 1)));
     assert!(fits(lists(DEPTH_MAX)) && !fits(lists(DEPTH_MAX + 1)));
+}
+
+#[test]
+fn an_error_in_copied_text_names_its_cause() {
+    for (format, text, cause) in [
+        (Format::Toml, "a = 1\nb =\u{a0}2", "non-breaking"),
+        (Format::Hcl, "a = \u{201c}b\u{201d}", "typographic quotes"),
+        (Format::Json, "```json\n{}", "Markdown"),
+        (Format::Json, "{\n  // note\n}", "no comments"),
+    ] {
+        let why = format.parse(text).unwrap_err().why;
+        assert!(why.contains(cause), "{why}");
+    }
+}
+
+#[test]
+fn json_in_an_hcl_file_may_have_trailing_commas() {
+    let wanted = Format::Json.parse(r#"{"a": [1]}"#).unwrap();
+    assert_eq!(Format::Hcl.parse(r#"{"a": [1,],}"#).unwrap(), wanted);
 }

@@ -159,10 +159,13 @@ fn a_file_that_denies_by_default_is_refused_with_the_reason() {
 fn zeros_and_empty_values_of_generated_files_mean_what_they_mean_in_consul() {
     let text = r#"--hcl=raft_snapshot_threshold = 0 session_ttl_min = "0s" bootstrap_expect = ""
         server = "" retry_max = -1 limits { http_max_conns_per_client = -1 } recursors = {}
-        node_meta { gpu = true } check { id = "alive" ttl = "1m" }"#;
+        node_meta { gpu = true } check { id = "alive" ttl = "1m" } domain = ""
+        client_addr = "10.0.0.7 {{ GetPrivateIP }}" telemetry { statsd_address = ":8125" }
+        watches = [{ type = "connect_roots" args = ["/bin/true"] }]"#;
     let wanted = json!({"raft_snapshot_threshold": 16384, "session_ttl_min": "10s", "server": false,
         "bootstrap_expect": 0, "retry_max": 0, "limits": {"http_max_conns_per_client": 0},
-        "recursors": [], "node_meta": {"gpu": "1"}, "checks": ["alive"]});
+        "recursors": [], "node_meta": {"gpu": "1"}, "checks": ["alive"], "domain": "consul.",
+        "client_addr": "10.0.0.7", "telemetry": {"statsd_address": "127.0.0.1:8125"}, "watches": []});
     assert_eq!(
         difference(&super::config(&[text]).describe(), &wanted, ""),
         None

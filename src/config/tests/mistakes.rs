@@ -94,6 +94,7 @@ fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something()
                 | "log_file"
                 | "ui_config.label"
                 | "recursors"
+                | "telemetry.prefix_filter"
                 | "telemetry.dogstatsd_tags"
         ) || matches!(key, "unix_sockets.user" | "unix_sockets.group")
             || (key.starts_with("tls.") && key.ends_with("_file"))
