@@ -28,6 +28,14 @@ datacenter = "dc1"
 # File that the process id is written to. Flag: -pid-file.
 #pid_file = "/run/quorate.pid"
 
+# Create a random node id. If false, it is derived from the machine's id, which cloned machines
+# and containers may share. Flag: -disable-host-node-id.
+disable_host_node_id = true
+
+# Reload within seconds after a configuration file or a certificate has changed. Flag:
+# -auto-reload-config.
+auto_reload_config = false
+
 
 ### Creating a cluster
 
@@ -269,6 +277,9 @@ http_config {
   # those of unix sockets, may only read. Without it, all clients may write. Flag:
   # -allow-write-http-from.
   #allow_write_http_from = ["127.0.0.0/8"]
+
+  # Answer requests with ?cached from the agent's cache.
+  use_cache = true
 }
 
 limits {
@@ -290,6 +301,9 @@ default_query_time = "300s"
 
 # The longest time that a blocking query waits. Flag: -max-query-time.
 max_query_time = "600s"
+
+# Serve profiles of processor time and memory at /debug/pprof/.
+enable_debug = false
 
 # How old an answer about nodes and services may be if the query does not say; then any server
 # may answer. 0s: only the leader answers.
@@ -315,56 +329,64 @@ domain = "consul."
 # One more domain that DNS answers for. Flag: -alt-domain.
 #alt_domain = "corp"
 
-# Name servers for all other names: IP addresses, with a port if it isn't 53. Without them,
-# other names are refused. Flag: -recursor.
+# Name servers for all other names: IP addresses, templates or host names, with a port if it
+# isn't 53. Host names are resolved at start and reload. Without recursors, other names are
+# refused. A reload takes it. Flag: -recursor.
 #recursors = ["10.0.0.2"]
 
 dns_config {
-  # Any server may answer, not only the leader.
+  # Any server may answer, not only the leader. A reload takes it.
   allow_stale = true
 
-  # How old the data of the answering server may be; if it is older, the leader is asked.
+  # How old the data of the answering server may be; if it is older, the leader is asked. A
+  # reload takes it.
   max_stale = "87600h"
 
-  # TTL of a node's records: how long clients may cache them.
+  # TTL of a node's records: how long clients may cache them. A reload takes it.
   node_ttl = "0s"
 
   # TTL of a service's records, by the name of the service. "web*" means all services whose
-  # names begin with web, and "*" all others.
+  # names begin with web, and "*" all others. A reload takes it.
   #service_ttl = { "*" = "1s" }
 
-  # Leave out instances with a warning too, not only critical ones.
+  # Leave out instances with a warning too, not only critical ones. A reload takes it.
   only_passing = false
 
-  # The most answers over UDP to a client that does not state a size (EDNS).
+  # The most answers over UDP to a client that does not state a size (EDNS). A reload takes it.
   udp_answer_limit = 3
 
-  # The most addresses in any answer. 0: no limit.
+  # The most addresses in any answer. 0: no limit. A reload takes it.
   a_record_limit = 0
 
-  # Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP.
+  # Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP. A
+  # reload takes it.
   enable_truncate = false
 
-  # Write every name in an answer in full, without compression.
+  # Write every name in an answer in full, without compression. A reload takes it.
   disable_compression = false
 
-  # How long to wait for a recursor before the next one is asked.
+  # How long to wait for a recursor before the next one is asked. A reload takes it.
   recursor_timeout = "2s"
 
-  # Which recursor is asked first: sequential (the first of the list) or random.
+  # Which recursor is asked first: sequential (the first of the list) or random. A reload takes
+  # it.
   recursor_strategy = "sequential"
 
+  # Add node_meta as additional TXT records to answers about nodes and to SRV answers. A reload
+  # takes it.
+  enable_additional_node_meta_txt = true
+
   soa {
-    # Refresh time in the SOA record, in seconds.
+    # Refresh time in the SOA record, in seconds. A reload takes it.
     refresh = 3600
 
-    # Retry time in the SOA record, in seconds.
+    # Retry time in the SOA record, in seconds. A reload takes it.
     retry = 600
 
-    # Expiry time in the SOA record, in seconds.
+    # Expiry time in the SOA record, in seconds. A reload takes it.
     expire = 86400
 
-    # How long clients may cache that a name does not exist, in seconds.
+    # How long clients may cache that a name does not exist, in seconds. A reload takes it.
     min_ttl = 0
   }
 }
@@ -400,11 +422,15 @@ check_update_interval = "5m"
 # The most bytes that are kept of a check's output. Flag: -check_output_max_size.
 check_output_max_size = 4096
 
-# Keep no output of checks.
+# Keep no output of checks. A reload takes it.
 discard_check_output = false
 
 # The shortest TTL that a session may have.
 session_ttl_min = "10s"
+
+# Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send the
+# agent's certificate. A reload takes it.
+enable_agent_tls_for_checks = false
 
 
 ### Consensus
@@ -495,9 +521,21 @@ telemetry {
   # /v1/agent/metrics.
   #statsd_address = "127.0.0.1:8125"
 
-  # The same for a server that supports tags, such as Datadog's agent.
+  # The same for a server that supports tags, such as Datadog's agent; also unix:///path.
   #dogstatsd_addr = "127.0.0.1:8125"
 
   # Tags for every value that is sent there, each name:value.
   #dogstatsd_tags = ["env:prod"]
+
+  # The first part of the names of metrics that Consul has too.
+  metrics_prefix = "consul"
+
+  # Leave the host name out of the names of gauges in JSON and for statsd.
+  disable_hostname = false
+
+  # Beginnings of names of metrics, after + to allow or - to block. The longest match wins.
+  #prefix_filter = ["-consul.raft"]
+
+  # Allow metrics that match no prefix_filter.
+  filter_default = true
 }

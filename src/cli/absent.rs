@@ -42,6 +42,11 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
         ],
         "it belongs to Consul Enterprise",
     ),
+    (
+        &["snapshot decode"],
+        "its output would be Consul's internal records; use `snapshot inspect`, or restore into \
+         `agent -dev` and read the API",
+    ),
 ];
 
 /// The message for a command line that names an absent command. The first word is the program.

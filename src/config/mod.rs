@@ -29,7 +29,7 @@ mod syntax;
 mod telemetry;
 mod template;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod trust;
 
 pub use crate::types::duration::parse_unsigned as parse_duration;

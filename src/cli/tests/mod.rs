@@ -7,6 +7,7 @@ mod flags;
 mod keys;
 mod membership;
 mod operator;
+mod pages;
 mod shells;
 mod silent;
 mod usage;

@@ -93,6 +93,7 @@ pub(super) const DEV: &[(&str, &str)] = &[
     ("ui_config.enabled", "true"),
     ("performance.raft_multiplier", "1"),
     ("log_level", "DEBUG"),
+    ("enable_debug", "true"),
 ];
 
 /// The setting with this name in files.

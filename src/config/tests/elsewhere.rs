@@ -1,6 +1,7 @@
 //! Settings of Consul without effect here: warnings, and errors if ignoring them would be unsafe.
 
 use super::{config, load, mistakes};
+use crate::config::{Kind, SETTINGS, Verdict, command};
 
 const DATA: &str = "--data-dir=/data";
 
@@ -98,4 +99,56 @@ fn a_secret_of_consul_shows_nowhere() {
     let shown = format!("{:?} {}", loaded.warnings, loaded.config.describe());
     assert!(!shown.contains("hunter2"), "{shown}");
     assert_eq!(loaded.config.describe()["services"][0], "web");
+}
+
+#[test]
+fn every_key_and_flag_of_consul_is_known() {
+    let agent = command();
+    // The names that Consul 1.21.4 declares for files and for the agent's command line.
+    let names = include_str!("examples/consul-names.txt").lines();
+    let (flags, keys): (Vec<_>, Vec<_>) = names.partition(|name| name.starts_with('-'));
+    for flag in flags {
+        assert!(
+            agent
+                .get_arguments()
+                .any(|arg| arg.get_long() == flag.strip_prefix('-')),
+            "{flag}"
+        );
+    }
+    let fragment = |key: &&str| {
+        let json = key.rsplit('.').fold("null".to_owned(), |inner, name| {
+            format!("{{\"{name}\": {inner}}}")
+        });
+        format!("--hcl={json}")
+    };
+    let words: Vec<String> = keys.iter().map(fragment).collect();
+    assert_eq!(
+        config(&words.iter().map(String::as_str).collect::<Vec<_>>()),
+        config(&[])
+    );
+}
+
+#[test]
+fn each_setting_without_effect_gets_its_verdict() {
+    for setting in SETTINGS.iter().filter(|setting| !setting.is_used()) {
+        let value = match setting.kind {
+            Kind::Switch if setting.holds.contains(&"true") => "false",
+            Kind::Switch => "true",
+            Kind::Integer => "7",
+            Kind::Text | Kind::Duration | Kind::List => "\"7s\"",
+            Kind::Map | Kind::Blocks | Kind::Any => "{ a = 1 }",
+        };
+        let (key, text) = (setting.key, format!("{} = {value}", setting.key));
+        match setting.verdict {
+            Verdict::Works => panic!("{key} is not used"),
+            Verdict::Idle(_) => assert_eq!(warnings(&text), [""; 0]),
+            Verdict::Missing(what) => {
+                assert_eq!(warnings(&text), [format!("{key} has no effect: {what}")])
+            }
+            Verdict::Refused(why) => {
+                let told = mistakes(&[DATA, &format!("--hcl={text}")]);
+                assert!(told.len() == 1 && told[0].ends_with(why), "{told:?}");
+            }
+        }
+    }
 }

@@ -171,3 +171,28 @@ fn zeros_and_empty_values_of_generated_files_mean_what_they_mean_in_consul() {
         None
     );
 }
+
+#[test]
+fn every_key_has_the_value_that_consul_reports() {
+    let shown = example("every-key.hcl").unwrap().config.describe();
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/src/config/tests/examples/every-key.tsv"
+    );
+    let reported = std::fs::read_to_string(path).unwrap();
+    for setting in crate::config::SETTINGS
+        .iter()
+        .filter(|setting| setting.is_used())
+    {
+        let key = setting.key;
+        let row = reported
+            .lines()
+            .find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'));
+        let (field, value) = row.expect(key).split_once('\t').unwrap();
+        if field != "-" {
+            let wanted: Value = serde_json::from_str(value).unwrap();
+            let found = shown.pointer(&format!("/{}", key.replace('.', "/")));
+            assert_eq!(found, Some(&wanted), "{key}");
+        }
+    }
+}

@@ -5,6 +5,7 @@ mod elsewhere;
 mod examples;
 mod flags;
 mod founding;
+pub(crate) mod generated;
 mod gossip_keys;
 mod mistakes;
 mod pages;

@@ -2,31 +2,11 @@
 //! writes them.
 
 use std::fmt::Write as _;
-use std::fs;
-use std::path::PathBuf;
 
 use crate::config::{Group, SETTINGS, Setting, Verdict};
 
-/// The lines around the generated part of a page.
-const BEGIN: &str = "<!-- made from the table of settings in src/config/settings -->\n";
-const END: &str = "<!-- end of what is made -->\n";
-
-/// Compares the generated part of a page with the expected text, or writes it.
 fn check(page: &str, wanted: &str) {
-    let path: PathBuf = [env!("CARGO_MANIFEST_DIR"), "src/docs", page]
-        .iter()
-        .collect();
-    let text = fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).unwrap();
-    let (found, after) = rest.split_once(END).unwrap();
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(&path, format!("{before}{BEGIN}{wanted}{END}{after}")).unwrap();
-        return;
-    }
-    assert_eq!(
-        found, wanted,
-        "run the test again with UPDATE=1 in the environment"
-    );
+    super::generated::check(page, "the table of settings in src/config/settings", wanted);
 }
 
 /// Escapes a text for a table cell.
@@ -74,11 +54,17 @@ fn the_page_of_settings_is_that_of_the_program() {
 }
 
 /// The settings with one verdict, one row for each reason.
-fn rows(title: &str, reason: fn(&Setting) -> Option<&'static str>) -> String {
+fn rows(title: &str, tests: &str, reason: fn(&Setting) -> Option<&'static str>) -> String {
     let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
     for setting in SETTINGS {
         let Some(why) = reason(setting) else { continue };
         let mut name = format!("`{}`", setting.key);
+        for former in setting.former {
+            write!(name, " or `{former}`").unwrap();
+        }
+        if let Some(flag) = setting.flag {
+            write!(name, " or `-{flag}`").unwrap();
+        }
         if !setting.holds.is_empty() {
             let held: Vec<String> = setting.holds.iter().map(|word| held(word)).collect();
             write!(name, " (but {})", held.join(", ")).unwrap();
@@ -88,7 +74,9 @@ fn rows(title: &str, reason: fn(&Setting) -> Option<&'static str>) -> String {
             None => rows.push((why, vec![name])),
         }
     }
-    let mut table = format!("\n### {title}\n\n| settings | why |\n|---|---|\n");
+    let mut table = format!(
+        "\n### {title}\n\nTested by {tests}.\n\n| settings and flags | note |\n|---|---|\n"
+    );
     for (why, names) in rows {
         writeln!(table, "| {} | {} |", names.join(", "), cell(why)).unwrap();
     }
@@ -105,19 +93,30 @@ fn held(word: &str) -> String {
 
 #[test]
 fn the_page_on_compatibility_has_a_verdict_on_every_setting_of_consul() {
-    let refused = rows("Refused", |setting| match setting.verdict {
+    const TEST: &str = "`each_setting_without_effect_gets_its_verdict`";
+    let tests = "`every_setting_does_something_and_its_flag_does_the_same` and \
+                 `every_key_has_the_value_that_consul_reports`";
+    let works = rows("Works", tests, |setting| {
+        (setting.verdict == Verdict::Works).then(|| setting.group.heading())
+    });
+    let refused = rows("Refused", TEST, |setting| match setting.verdict {
         Verdict::Refused(why) => Some(why),
         _ => None,
     });
-    let missing = rows("Accepted with a warning", |setting| match setting.verdict {
-        Verdict::Missing(what) => Some(what),
-        _ => None,
+    let missing = rows("Accepted with a warning", TEST, |setting| {
+        match setting.verdict {
+            Verdict::Missing(what) => Some(what),
+            _ => None,
+        }
     });
-    let idle = rows("Accepted, without effect", |setting| {
+    let idle = rows("Accepted, without effect", TEST, |setting| {
         match setting.verdict {
             Verdict::Idle(why) => Some(why),
             _ => None,
         }
     });
-    check("compatibility.md", &format!("{refused}{missing}{idle}\n"));
+    check(
+        "compatibility.md",
+        &format!("{works}{refused}{missing}{idle}\n"),
+    );
 }

@@ -1,0 +1,129 @@
+//! Generates the tables of commands on the page about compatibility.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use clap::{Arg, Args as _, Command};
+
+use super::run_alone;
+use crate::cli::absent::ABSENT;
+use crate::cli::connect::AgentOptions;
+
+/// The files that test the commands. The first row with the beginning of a command's name counts.
+const TESTS: &[(&str, &[&str])] = &[
+    ("src/cli/tests/autopilot.rs", &["operator autopilot"]),
+    (
+        "src/cli/tests/catalog.rs",
+        &["catalog", "event", "watch", "kv export", "kv import"],
+    ),
+    ("src/cli/tests/discover.rs", &["discover"]),
+    ("src/cli/tests/flags.rs", &["config", "operator usage"]),
+    ("src/cli/tests/keys.rs", &["kv"]),
+    (
+        "src/cli/tests/membership.rs",
+        &[
+            "join",
+            "members",
+            "leave",
+            "force-leave",
+            "info",
+            "operator raft list-peers",
+        ],
+    ),
+    ("src/cli/tests/operator.rs", &["operator"]),
+    ("src/cli/tests/shells.rs", &["completion", "man"]),
+    ("src/cli/tests/usage.rs", &["keygen", "validate", "version"]),
+    ("src/cli/tests/why.rs", &["reload"]),
+    (
+        "tests/formation/commands.rs",
+        &["services", "lock", "maint", "debug"],
+    ),
+    ("tests/formation/config_files.rs", &["agent"]),
+    ("tests/formation/tls/files.rs", &["tls"]),
+    ("tests/formation/snapshots.rs", &["snapshot"]),
+    ("tests/formation/telemetry.rs", &["monitor"]),
+    ("tests/formation/keyring.rs", &["keyring"]),
+    ("tests/formation/coordinates.rs", &["rtt"]),
+];
+
+/// The commands that have no subcommands, with their full names.
+fn leaves<'c>(name: &str, command: &'c Command) -> Vec<(String, &'c Command)> {
+    if !command.has_subcommands() {
+        return vec![(name.trim_start().to_owned(), command)];
+    }
+    let below = command.get_subcommands();
+    below
+        .flat_map(|one| leaves(&format!("{name} {}", one.get_name()), one))
+        .collect()
+}
+
+fn flag(arg: &Arg) -> Option<String> {
+    let name = arg
+        .get_long()
+        .map(str::to_owned)
+        .or_else(|| arg.get_short().map(String::from));
+    name.filter(|name| name != "help")
+        .map(|name| format!("`-{name}`"))
+}
+
+#[tokio::test]
+async fn the_page_on_compatibility_has_every_command_and_flag() {
+    let root = crate::cli::command();
+    let common = AgentOptions::augment_args(Command::new(""));
+    let common: Vec<String> = common.get_arguments().filter_map(flag).collect();
+    let mut page = format!(
+        "\nEvery command that talks to an agent also has {}.\n\n\
+         | command that works | flags | test |\n|---|---|---|\n",
+        common.join(", ")
+    );
+    let mut limited = BTreeSet::new();
+    let mut commands = leaves("", &root);
+    commands.sort_by_key(|(name, _)| name.clone());
+    for (name, command) in commands {
+        let is_tested = |names: &[&str]| names.iter().any(|one| name.starts_with(one));
+        let (test, _) = TESTS
+            .iter()
+            .find(|(_, names)| is_tested(names))
+            .expect(&name);
+        assert!(
+            Path::new(env!("CARGO_MANIFEST_DIR")).join(test).exists(),
+            "{test}"
+        );
+        let has_settings = matches!(name.as_str(), "agent" | "config explain");
+        let mut flags = Vec::new();
+        for arg in command.get_arguments() {
+            let is_setting = has_settings
+                && crate::config::SETTINGS
+                    .iter()
+                    .any(|it| it.flag == arg.get_long());
+            let Some(flag) = flag(arg).filter(|_| !is_setting) else {
+                continue;
+            };
+            if let Some(help) = arg.get_help().filter(|_| arg.is_hide_set()) {
+                limited.insert(format!("| {flag} | {help} |\n"));
+            }
+            if !common.contains(&flag) {
+                flags.push(if arg.is_hide_set() {
+                    format!("({flag})")
+                } else {
+                    flag
+                });
+            }
+        }
+        flags.extend(has_settings.then(|| "and those of the settings below".to_owned()));
+        writeln!(page, "| `{name}` | {} | `{test}` |", flags.join(", ")).unwrap();
+    }
+    page.push_str("\n| flag in brackets | verdict |\n|---|---|\n");
+    page.extend(limited);
+    page.push_str("\n| absent command | what it answers, with exit code 127 |\n|---|---|\n");
+    for (names, why) in ABSENT {
+        writeln!(page, "| `{}` | {why} |", names.join("`, `")).unwrap();
+        for name in *names {
+            let ran = run_alone(&name.split(' ').collect::<Vec<_>>()).await;
+            assert!(ran.code == 127 && ran.stderr.contains(why), "{ran:?}");
+        }
+    }
+    page.push('\n');
+    crate::config::tests::generated::check("compatibility.md", "the commands in src/cli", &page);
+}
