@@ -169,6 +169,12 @@ fn wrong(why: impl Into<String>) -> RecoverError {
 
 fn parse(text: &[u8]) -> Result<Vec<Entry>, RecoverError> {
     let text = decode_text(text).map_err(|error| wrong(format!("it {error}")))?;
+    if !text.trim_start().starts_with('[') {
+        return Err(wrong(
+            "it is empty or does not begin with [; write only a JSON list, without comments, as \
+             peers.info shows",
+        ));
+    }
     if serde_json::from_str::<Vec<String>>(&text).is_ok_and(|old| !old.is_empty()) {
         return Err(wrong(
             "a list of addresses is the form of raft protocol 2; list objects with id and address",

@@ -63,6 +63,7 @@ fn what_is_wrong_with_the_file_is_said() {
     let one = server(1).id;
     let rows = [
         ("[".to_owned(), "EOF"),
+        ("// note\n[]".to_owned(), "without comments"),
         (r#"["192.0.2.1:8300"]"#.to_owned(), "raft protocol 2"),
         ("[]".to_owned(), "need at least one voter"),
         (
