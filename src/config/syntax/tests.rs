@@ -222,7 +222,7 @@ fn json_is_read_strictly() {
             ),
             (
                 "{\"a\": 1} // no",
-                "1:10 the file goes on after its closing brace",
+                "1:10 the file goes on after its closing brace; JSON has no comments",
             ),
         ],
     );

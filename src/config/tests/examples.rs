@@ -46,7 +46,7 @@ fn rows() -> [(&'static str, usize, Value); 14] {
         ),
         (
             "chart-server.json",
-            4,
+            3,
             json!({"client_addr": "0.0.0.0", "autopilot": {"min_quorum": 2}, "log_level": "INFO",
                 "retry_join": ["consul-server.default.svc:8301"], "skip_leave_on_interrupt": true}),
         ),

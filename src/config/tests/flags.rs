@@ -176,11 +176,11 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("syslog_facility", "\"DAEMON\"", ""),
     ("telemetry.statsd_address", "\"127.0.0.1:8125\"", ""),
     ("telemetry.dogstatsd_addr", "\"127.0.0.1:8125\"", ""),
+    ("telemetry.dogstatsd_tags", "[\"env:prod\"]", ""),
     ("telemetry.metrics_prefix", "\"c\"", ""),
     ("telemetry.disable_hostname", "true", ""),
     ("telemetry.prefix_filter", "[\"-consul.raft\"]", ""),
     ("telemetry.filter_default", "false", ""),
-    ("telemetry.dogstatsd_tags", "[\"env:prod\"]", ""),
 ];
 
 /// Other flags that a sample needs to be valid.
