@@ -14,6 +14,7 @@ pub mod gossip;
 pub mod host;
 pub mod http;
 pub mod join;
+pub mod peers;
 pub mod raft;
 pub mod rpc;
 pub mod services;

@@ -15,6 +15,7 @@ mod common;
 mod join;
 mod lifecycle;
 mod membership;
+mod peers;
 mod protocol;
 mod route;
 mod running;

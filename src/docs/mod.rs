@@ -129,6 +129,8 @@ pub mod adr {
     pub mod adr_0019_a_leader_that_cannot_be_used {}
     #[doc = include_str!("adr/0020-raft-times-are-ours.md")]
     pub mod adr_0020_raft_times_are_ours {}
+    #[doc = include_str!("adr/0021-one-table-of-peers.md")]
+    pub mod adr_0021_one_table_of_peers {}
     #[doc = include_str!("adr/0022-keyring.md")]
     pub mod adr_0022_keyring {}
 }

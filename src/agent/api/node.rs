@@ -11,6 +11,7 @@ use crate::agent::protocol::call;
 use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
+use crate::agent::why;
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, MemberKeys};
 use crate::http::{
@@ -206,7 +207,7 @@ impl Node for AgentNode {
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
         let own = self.parts.raft.is_some().then(|| self.parts.why.said());
-        self.parts.router.servers_why(own).boxed()
+        why::of_servers(&self.parts.peers, &self.parts.gossip, own).boxed()
     }
 
     fn ui(&self) -> UiConfig {

@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use crate::agent::common::chain;
+use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Lives;
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
@@ -15,6 +16,7 @@ use crate::agent::server::bootstrap::Founding;
 use crate::agent::why::Why;
 use crate::bootstrap::Speech;
 use crate::http::NodeError;
+use crate::peers::Table;
 use crate::raft::Raft;
 use crate::rpc::{Caller, Refusal, Service};
 use crate::tls::{Fault, Tls};
@@ -27,6 +29,7 @@ pub(crate) struct ServerPort {
     pub(crate) router: Arc<Router>,
     pub(crate) founding: Arc<Founding>,
     pub(crate) lives: Lives,
+    pub(crate) peers: Arc<Peers>,
     pub(crate) why: Why,
     pub(crate) tls: Tls,
 }
@@ -46,7 +49,7 @@ impl ServerPort {
                 has_committed,
                 message,
             }) => {
-                self.founding.note_raft_call();
+                self.peers.table(Table::note_raft_message);
                 let party = &caller.remote.party;
                 self.lives
                     .check_node(party.node_id, party.generation)
@@ -61,17 +64,17 @@ impl ServerPort {
                 .await
             }
             Request::Founding(message) => {
-                let answer = self
-                    .founding
-                    .answer(caller.remote.party.node_id, &message)
-                    .await;
+                let from = caller.remote.party.node_id;
+                self.peers
+                    .table(|table, now| table.note_bootstrap_message(from, now));
+                let answer = self.founding.answer(from, &message).await;
                 answer
                     .map(Response::Founding)
                     .map_err(|error| Refusal::new(chain(&error)))
             }
             Request::Why => Ok(Response::Why(self.why.said().into())),
             request if is_last_hop => {
-                self.founding.note_question();
+                self.peers.table(|table, _| table.note_request());
                 Ok(self.local.answer(&request).await)
             }
             request => Ok(match self.router.forward(request).await {

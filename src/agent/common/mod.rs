@@ -2,10 +2,13 @@
 
 pub(crate) mod error;
 pub(crate) mod members;
+pub(crate) mod raft_view;
 pub(crate) mod tasks;
 
 use std::error::Error;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::watch;
 
 pub(crate) use error::{AgentError, End};
 
@@ -25,4 +28,13 @@ pub(crate) fn chain(error: &dyn Error) -> String {
 /// change.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Stores a value, and wakes the receivers only if it differs from the last one.
+pub(crate) fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    sender.send_if_modified(|current| {
+        let has_changed = *current != value;
+        *current = value;
+        has_changed
+    });
 }

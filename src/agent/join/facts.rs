@@ -77,9 +77,14 @@ impl JoinDriver {
         }
     }
 
+    /// When the time without a leader will be too long.
+    pub(super) fn leader_due(&self) -> Option<Instant> {
+        self.leaderless.map(|since| since + LEADERLESS)
+    }
+
     pub(super) fn look_at_leader(&mut self) {
-        let is_led = if let Some(raft) = &self.raft {
-            raft.status().leader.is_some()
+        let is_led = if self.raft.is_some() {
+            self.raft_view.borrow().leader.is_some()
         } else {
             let has_server = self.membership.cluster().is_some() && self.servers_before > 0;
             has_server && !self.is_told_of_no_leader()

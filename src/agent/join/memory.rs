@@ -54,6 +54,11 @@ impl Memory {
         Some(self.next.all.clone())
     }
 
+    /// When the waiting change is to be written, if there is one.
+    pub(super) fn due_at(&self) -> Option<Instant> {
+        Some(self.tried_at.filter(|_| self.is_stale)? + LATER)
+    }
+
     /// Whether a change has waited for long enough.
     pub(super) fn is_overdue(&self) -> bool {
         let has_rested = |at: Instant| at.elapsed() >= LATER;

@@ -20,20 +20,20 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, sleep_until};
 use tracing::{error, warn};
 
+use crate::agent::common::publish;
+use crate::agent::common::raft_view::RaftView;
 use crate::agent::common::{End, chain};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
-use crate::agent::running::Parts;
-use crate::agent::why::Word;
+use crate::agent::peers::ServerReason;
 use crate::config::Config;
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
@@ -51,8 +51,20 @@ pub(crate) use sources::{Entry, Sources};
 use status::Seen;
 pub(crate) use status::Sight;
 
-/// How often facts that report no event are checked.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// What the driver uses.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    pub(crate) settings: watch::Receiver<Arc<Config>>,
+    pub(crate) lookup: Lookup,
+    pub(crate) gossip: Gossip,
+    pub(crate) raft: Option<Raft>,
+    pub(crate) raft_view: watch::Receiver<RaftView>,
+    pub(crate) told: watch::Receiver<ServerReason>,
+    pub(crate) membership: Arc<Membership>,
+    pub(crate) dir: DataDir,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) end: mpsc::Sender<End>,
+}
 
 /// The result of a task, with details for people.
 struct Done {
@@ -90,7 +102,8 @@ pub(crate) struct JoinDriver {
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     files: Files,
     settings: watch::Receiver<Arc<Config>>,
-    told: watch::Receiver<Word>,
+    told: watch::Receiver<ServerReason>,
+    raft_view: watch::Receiver<RaftView>,
     seen: Seen,
     sights: watch::Sender<Vec<Sight>>,
     /// Sources whose first success was logged.
@@ -114,28 +127,29 @@ fn policy(config: &Config, is_server: bool, is_blank: bool) -> Policy {
 
 impl JoinDriver {
     pub(crate) fn new(
-        parts: &Parts,
+        inputs: Inputs,
         sources: Sources,
         evidence: watch::Sender<Evidence>,
         sights: watch::Sender<Vec<Sight>>,
     ) -> Self {
-        let is_blank = parts.membership.cluster().is_none();
-        let policy = policy(&parts.config, parts.raft.is_some(), is_blank);
+        let is_blank = inputs.membership.cluster().is_none();
+        let policy = policy(&inputs.settings.borrow(), inputs.raft.is_some(), is_blank);
         Self {
             engine: Engine::new(policy, sources.manners()),
             memory: Memory::default(),
-            files: Files::new(&parts.lookup, sources.of_files()),
-            settings: parts.settings.watch(),
-            told: parts.told.clone(),
+            files: Files::new(&inputs.lookup, sources.of_files()),
+            settings: inputs.settings,
+            raft_view: inputs.raft_view,
+            told: inputs.told,
             sources,
-            lookup: parts.lookup.clone(),
-            gossip: parts.gossip.clone(),
-            raft: parts.raft.clone(),
-            membership: Arc::clone(&parts.membership),
-            dir: parts.dir.clone(),
-            host: Arc::clone(&parts.host),
+            lookup: inputs.lookup,
+            gossip: inputs.gossip,
+            raft: inputs.raft,
+            membership: inputs.membership,
+            dir: inputs.dir,
+            host: inputs.host,
             evidence,
-            end: parts.end.clone(),
+            end: inputs.end,
             work: FuturesUnordered::new(),
             seen: Seen::default(),
             sights,
@@ -149,11 +163,15 @@ impl JoinDriver {
     /// Runs until the agent stops.
     pub(crate) async fn run(mut self) {
         let mut members = self.gossip.watch();
-        let mut look = interval(LOOK_EVERY);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut cluster = self.membership.watch();
         log::start(&self.sources);
         self.handle(Event::Started);
         loop {
+            let due = self
+                .leader_due()
+                .into_iter()
+                .chain(self.memory.due_at())
+                .min();
             tokio::select! {
                 Some(done) = self.work.next() => {
                     self.note(done.detail);
@@ -173,7 +191,10 @@ impl JoinDriver {
                     self.look_at_members(&list);
                     self.remember(&list).await;
                 }
-                _ = look.tick() => {
+                Ok(()) = self.raft_view.changed() => self.look_at_leader(),
+                Ok(()) = self.told.changed() => self.look_at_leader(),
+                Ok(()) = cluster.changed() => self.look_at_leader(),
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.look_at_leader();
                     if self.memory.is_overdue() {
                         let list = Arc::clone(&members.borrow());
@@ -249,24 +270,12 @@ impl JoinDriver {
 
     fn publish_evidence(&self) {
         let now = self.sources.evidence(&self.engine);
-        self.evidence.send_if_modified(|before| {
-            let is_news = *before != now;
-            if is_news {
-                *before = now;
-            }
-            is_news
-        });
+        publish(&self.evidence, now);
     }
 
     fn publish_sights(&self) {
         let now = self.seen.sights(&self.sources, &self.engine);
-        self.sights.send_if_modified(|before| {
-            let is_news = *before != now;
-            if is_news {
-                *before = now;
-            }
-            is_news
-        });
+        publish(&self.sights, now);
     }
 
     /// Writes the members' addresses for the next start, when it is time.

@@ -1,5 +1,7 @@
 //! What the driver of a client reports to the engine.
 
+use std::time::Duration;
+
 use tokio::time::advance;
 
 use super::*;
@@ -15,7 +17,7 @@ use crate::why::{Said, Told};
 /// A driver without sources. Its engine rests once there are other members and a leader.
 struct World {
     driver: JoinDriver,
-    word: watch::Sender<Word>,
+    word: watch::Sender<ServerReason>,
     _evidence: watch::Receiver<Evidence>,
     _sights: watch::Receiver<Vec<Sight>>,
     _end: mpsc::Receiver<End>,
@@ -43,6 +45,7 @@ impl World {
             lookup,
             gossip: client(),
             raft: None,
+            raft_view: watch::channel(RaftView::default()).1,
             membership: Arc::new(Membership::new(dir.clone(), Some(ClusterId::new(7)))),
             dir,
             host,

@@ -4,6 +4,7 @@ mod auto_reload;
 mod gossip;
 pub(super) mod run;
 mod server;
+mod spawn;
 mod start;
 mod systemd;
 
@@ -98,16 +99,9 @@ impl Agent {
 
     /// Returns when the agent ends without being stopped.
     pub async fn ended(&mut self) -> End {
-        let raft = async {
-            match &self.parts.raft {
-                Some(raft) => raft.failed().await,
-                None => std::future::pending().await,
-            }
-        };
         tokio::select! {
             Some(end) = self.ends.recv() => end,
             Some(task) = self.deaths.recv() => End::Failed(format!("task `{task}` panicked")),
-            reason = raft => End::Failed(format!("raft failed: {reason}")),
             () = self.parts.gossip.ended() => End::Failed("gossip ended".to_owned()),
         }
     }

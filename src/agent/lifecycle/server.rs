@@ -4,17 +4,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tokio::sync::{mpsc, watch};
-
 use super::start::Ground;
-use crate::agent::common::{AgentError, End};
-use crate::agent::membership::evidence::Evidence;
+use crate::agent::common::AgentError;
 use crate::agent::protocol::transport::RpcTransport;
 use crate::agent::server::bootstrap::{Book, Founding, Rooms, Terms};
 use crate::agent::server::{recover, rejoin_age, removed};
 use crate::bootstrap::{Expectation, Safety};
 use crate::config::{BootstrapSafety, Config};
-use crate::gossip::Gossip;
 use crate::host::Storage;
 use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
@@ -34,21 +30,7 @@ pub(crate) struct Server {
 
 impl Server {
     /// Creates the bootstrap driver and the server port.
-    pub(crate) fn found(
-        self,
-        gossip: &Gossip,
-        ground: &Ground,
-        evidence: watch::Receiver<Evidence>,
-        end: &mpsc::Sender<End>,
-    ) -> (Arc<Founding>, Listener) {
-        let rooms = Rooms {
-            raft: self.raft,
-            gossip: gossip.clone(),
-            pool: ground.pool.clone(),
-            membership: Arc::clone(&ground.membership),
-            evidence,
-            end: end.clone(),
-        };
+    pub(crate) fn found(self, rooms: Rooms) -> (Arc<Founding>, Listener) {
         let founding = Founding::new(self.terms, rooms, self.book);
         (Arc::new(founding), self.listener)
     }

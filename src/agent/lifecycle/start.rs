@@ -9,38 +9,30 @@ use tokio::sync::{mpsc, watch};
 
 use super::gossip;
 use super::server;
+use super::spawn;
 use super::{Agent, write_pid};
-use crate::agent::api::server_port::ServerPort;
-use crate::agent::api::{coordinate, dns, http};
+use crate::agent::api::{dns, http};
 use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
+use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
-use crate::agent::join::{JoinDriver, Sources};
-use crate::agent::membership::cluster_id::{self, Membership};
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member_log, udp_check};
+use crate::agent::membership::cluster_id::Membership;
+use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Lives;
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
-use crate::agent::route::rebalance;
-use crate::agent::route::session_timers;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
-use crate::agent::running::register::AgentCatalogue;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
-use crate::agent::server::leader::Reconciler;
-use crate::agent::server::leader::health::Health;
-use crate::agent::server::leader::newcomer::Newcomers;
-use crate::agent::server::{addresses, rejoin_age, removed};
-use crate::agent::why::{self, Teller, Why, Word};
+use crate::agent::server::bootstrap::Rooms;
+use crate::agent::why::Why;
 use crate::config::{Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::dns::Ports;
 use crate::gossip::Gossip;
 use crate::host::{Host, Storage, why_not_bound};
-use crate::raft::Raft;
-use crate::rpc::{Identity, Limits, Listener, Pool};
+use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
 use crate::types::{ClusterId, NodeId};
@@ -62,6 +54,7 @@ pub(crate) struct Ground {
     pub(crate) remembered: Vec<Home>,
 }
 
+#[expect(clippy::too_many_lines, reason = "one sequence whose order matters")]
 pub(crate) async fn start(
     host: Arc<dyn Host>,
     io: Io,
@@ -84,12 +77,34 @@ pub(crate) async fn start(
     let (evidence, seen) = watch::channel(sources.untold());
     let (sights, seen_sources) = watch::channel(sources.unasked());
     let (why, teller) = Why::new(seen_sources, ground.host.now_ms());
-    let (word, told) = watch::channel(None);
+    let (peers, prober) = Peers::new(gossip.clone(), ground.pool.clone());
     let (settings, wishes) = Settings::new(config.clone(), (tls.clone(), https), gossip.clone());
 
     let raft = server.as_ref().map(|server| server.raft.clone());
-    let router = router(&config, &ground, &gossip, raft.as_ref(), &tasks);
-    let founded = server.map(|server| server.found(&gossip, &ground, seen, &end));
+    let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
+    let local = raft.clone().map(|raft| {
+        Local::new(
+            raft,
+            gossip.clone(),
+            Arc::clone(&ground.host),
+            tasks.stopping(),
+        )
+    });
+    let (pool, hold) = (ground.pool.clone(), config.rpc_hold_timeout);
+    let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
+    let founded = server.map(|server| {
+        let rooms = Rooms {
+            raft: server.raft.clone(),
+            gossip: gossip.clone(),
+            pool: ground.pool.clone(),
+            peers: Arc::clone(&peers),
+            raft_view: raft_view.clone(),
+            membership: Arc::clone(&ground.membership),
+            evidence: seen,
+            end: end.clone(),
+        };
+        server.found(rooms)
+    });
     let (founding, listener) = founded.unzip();
     let services = services(&config, &ground, &gossip).await;
     let parts = Arc::new(Parts {
@@ -105,7 +120,8 @@ pub(crate) async fn start(
         end,
         settings: Arc::new(settings),
         why,
-        told,
+        peers,
+        raft_view,
         host: ground.host,
         tls,
         config,
@@ -113,15 +129,13 @@ pub(crate) async fn start(
     let http_addr = http::serve(api, &parts, &tasks);
     let dns_addr = dns::serve(dns, &parts, &tasks);
     if let Some(listener) = listener {
-        spawn_server(&parts, &tasks, listener, ground.lives);
+        spawn::server(&parts, &tasks, listener, ground.lives);
     }
-    spawn_common(&parts, &tasks, evidence.subscribe());
-    spawn_why(&parts, &tasks, teller, word);
+    spawn::common(&parts, &tasks, evidence.subscribe());
+    spawn::prober(&parts, &tasks, prober);
+    spawn::why(&parts, &tasks, teller);
     let sources = sources.with_remembered(ground.remembered);
-    tasks.spawn(
-        "join",
-        JoinDriver::new(&parts, sources, evidence, sights).run(),
-    );
+    spawn::join(&parts, &tasks, sources, evidence, sights);
     Ok(Agent {
         parts,
         tasks,
@@ -148,121 +162,6 @@ async fn services(config: &Config, ground: &Ground, gossip: &Gossip) -> Services
         .await;
     services.restore().await;
     services
-}
-
-/// Sends requests to this agent's own raft node, if it has one, and to other servers.
-fn router(
-    config: &Config,
-    ground: &Ground,
-    gossip: &Gossip,
-    raft: Option<&Raft>,
-    tasks: &Tasks,
-) -> Router {
-    let (pool, hold) = (ground.pool.clone(), config.rpc_hold_timeout);
-    let local = raft.map(|raft| {
-        let host = Arc::clone(&ground.host);
-        Local::new(raft.clone(), gossip.clone(), host, tasks.stopping())
-    });
-    Router::new(gossip.clone(), pool, local, hold)
-}
-
-/// The tasks of servers and clients.
-fn spawn_common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
-    let (gossip, membership) = (&parts.gossip, &parts.membership);
-    spawn_services(parts, tasks);
-    if parts.config.auto_reload_config {
-        tasks.spawn(
-            "auto-reload",
-            super::auto_reload::watch(Arc::clone(&parts.settings)),
-        );
-    }
-    tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
-    tasks.spawn("member-log", member_log::run(gossip.watch()));
-    tasks.spawn("unreached", udp_check::run(gossip.clone()));
-    tasks.spawn(
-        "announce",
-        cluster_id::announce(membership.watch(), gossip.clone()),
-    );
-    tasks.spawn("open", conflicts::open(gossip.clone(), evidence.clone()));
-    let end = parts.end.clone();
-    let is_id_configured = parts.config.node_id.is_some();
-    tasks.spawn(
-        "twin",
-        duplicate::run(gossip.clone(), evidence.clone(), is_id_configured, end),
-    );
-    if parts.raft.is_none() {
-        let router = Arc::clone(&parts.router);
-        tasks.spawn("rebalance", rebalance::run(router, gossip.clone()));
-        let membership = Arc::clone(membership);
-        tasks.spawn("adopt", adopt::run(gossip.clone(), membership, evidence));
-        let warning = lost_cluster::run(
-            gossip.clone(),
-            Arc::clone(&parts.membership),
-            parts.dir.clone(),
-        );
-        tasks.spawn("lost-cluster", warning);
-    }
-}
-
-/// Runs health checks, and keeps the catalogue in line with the services.
-fn spawn_services(parts: &Arc<Parts>, tasks: &Tasks) {
-    let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
-    let (services, settings) = (parts.services.clone(), parts.settings.watch());
-    let news = register::tell_news(services, router, gossip, settings);
-    tasks.spawn("services-news", news);
-    let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
-    let catalogue = AgentCatalogue::new(router, gossip, parts.settings.watch());
-    let services = parts.services.clone();
-    tasks.spawn("services", async move {
-        services.run(Arc::new(catalogue)).await;
-    });
-}
-
-/// Finds out why the agent does not serve. A client also asks the servers.
-fn spawn_why(parts: &Arc<Parts>, tasks: &Tasks, teller: Teller, word: watch::Sender<Word>) {
-    tasks.spawn("why", why::run(Arc::clone(parts), teller));
-    if parts.raft.is_none() {
-        let router = Arc::clone(&parts.router);
-        let registered = parts.registered.clone();
-        tasks.spawn("told", why::ask_servers(router, registered, word));
-    }
-}
-
-/// The tasks of servers only.
-fn spawn_server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, lives: Lives) {
-    let (Some(raft), Some(founding), Some(local)) =
-        (&parts.raft, &parts.founding, parts.router.local())
-    else {
-        return;
-    };
-    let (initial, gossip) = (parts.config.autopilot.clone(), parts.gossip.clone());
-    let health = Health::new(Arc::clone(&parts.host), local.report());
-    let newcomers = Newcomers::new(parts.router.pool().clone(), parts.tls.clone());
-    let duties = Reconciler::new(raft.clone(), gossip, health, newcomers, initial);
-    let membership = Arc::clone(&parts.membership);
-    tasks.spawn("reconcile", duties.run(move || membership.cluster()));
-    let sessions = session_timers::run(raft.clone(), local.timers());
-    tasks.spawn("sessions", sessions);
-    tasks.spawn("metrics", crate::agent::server::metrics::run(raft.clone()));
-    tasks.spawn(
-        "addresses",
-        addresses::run(parts.gossip.watch(), raft.clone()),
-    );
-    tasks.spawn("removed", removed::run(Arc::clone(parts), raft.clone()));
-    let host = Arc::clone(&parts.host);
-    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), host));
-    tasks.spawn("founding", Arc::clone(founding).run());
-    let port = Arc::new(ServerPort {
-        raft: raft.clone(),
-        local: local.clone(),
-        router: Arc::clone(&parts.router),
-        founding: Arc::clone(founding),
-        lives,
-        why: parts.why.clone(),
-        tls: parts.tls.clone(),
-    });
-    let stopping = tasks.stopping();
-    tasks.spawn_to_end("rpc", listener.serve(port, stopping.cancelled_owned()));
 }
 
 async fn lay_ground(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Ground, AgentError> {

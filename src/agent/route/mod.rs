@@ -1,41 +1,45 @@
 //! Sends a request to a server that can answer it, and holds it while there is none.
 //!
-//! A client uses the server that [`Servers`] chooses; a server uses the leader. While there is no
+//! A client uses the server that is first in [`Peers`]; a server uses the leader. While there is no
 //! leader, a request waits for `performance.rpc_hold_timeout` (7 s by default, as in Consul) and is
 //! tried again. A write whose result is unknown is never repeated: if it was done the first time,
 //! the repetition could undo a write that another client made in between.
 
 pub(crate) mod local;
-mod pulse;
-pub(crate) mod rebalance;
-pub(crate) mod servers;
 pub(crate) mod session_timers;
 mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod voters;
-mod why;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::agent::common::members::alive_servers;
+use crate::agent::peers::Peers;
 use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Envelope, Request, Response};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
+use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
 use local::Local;
-use servers::Servers;
 
 /// Pause before the second attempt. It doubles up to [`PAUSE_MAX`], and ends early when the leader
 /// changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Longest pause between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// After this time without an answer to a read, a client checks whether the server answers at all.
+/// The time doubles with each check. Chosen: few reads take so long, and together with the check it
+/// is less than half of the hold time.
+const CHECK_FIRST: Duration = Duration::from_secs(1);
+/// Longest time between two checks: a blocking read may wait for minutes.
+const CHECK_MAX: Duration = Duration::from_secs(30);
 
 /// Finds a server for requests of this agent, and for requests that other agents send here.
 #[derive(Debug)]
@@ -44,11 +48,14 @@ pub(crate) struct Router {
     pool: Pool,
     local: Option<Local>,
     hold: Duration,
-    /// The order in which a client uses the servers.
-    order: Servers,
+    peers: Arc<Peers>,
 }
 
 /// The result of one attempt.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost every request an allocation"
+)]
 enum Try {
     Answer(Response),
     Again(NodeError),
@@ -57,13 +64,19 @@ enum Try {
 
 impl Router {
     /// On a server with its own raft node, on a client without.
-    pub(crate) fn new(gossip: Gossip, pool: Pool, local: Option<Local>, hold: Duration) -> Self {
+    pub(crate) fn new(
+        gossip: Gossip,
+        pool: Pool,
+        peers: Arc<Peers>,
+        local: Option<Local>,
+        hold: Duration,
+    ) -> Self {
         Self {
             gossip,
             pool,
             local,
             hold,
-            order: Servers::default(),
+            peers,
         }
     }
 
@@ -161,25 +174,50 @@ impl Router {
     }
 
     async fn attempt_as_client(&self, request: &Request, deadline: Instant) -> Try {
-        let Some(server) = self.order.first(&self.servers()) else {
+        let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
             return Try::Fatal(NodeError::NoServers);
         };
         let request =
             request.within(deadline.saturating_duration_since(Instant::now() + self.hold));
-        let sent = self.send(server, &request, false, deadline);
+        let sent = self.send(server.addr, &request, false, deadline);
         let tried = if request.is_change() {
             sent.await
         } else {
             // Reads can be repeated, so do not wait for a server that hangs or is gone.
             tokio::select! {
                 tried = sent => tried,
-                () = self.lost(server) => Try::Again(NodeError::NoLeader),
+                () = self.gone(server.addr) => Try::Again(NodeError::NoLeader),
+                () = self.silent(server) => Try::Again(NodeError::NoLeader),
             }
         };
         if !matches!(tried, Try::Answer(_)) {
-            self.order.failed(server);
+            self.peers.table(|table, _| table.demote(server.to));
         }
         tried
+    }
+
+    /// Returns once gossip no longer sees the server alive.
+    async fn gone(&self, server: SocketAddr) {
+        let mut members = self.gossip.watch();
+        while self.servers().contains(&server) {
+            if members.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Returns once the server fails its probes. Gossip keeps a hanging process for longer than a
+    /// request may wait.
+    async fn silent(&self, server: Probe) {
+        let mut pause = CHECK_FIRST;
+        loop {
+            sleep(pause).await;
+            let since = self.peers.now().saturating_sub(CHECK_FIRST);
+            if !self.peers.answers(server.to, server.addr, since).await {
+                return;
+            }
+            pause = (pause * 2).min(CHECK_MAX);
+        }
     }
 
     /// Addresses of the servers that are alive in gossip.

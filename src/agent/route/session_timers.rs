@@ -5,14 +5,16 @@
 //! again, so that none ends too early.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
-use crate::raft::{Raft, Status};
+use crate::agent::common::lock;
+use crate::agent::common::raft_view::{RaftView, until};
+use crate::raft::Raft;
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::{Session, SessionId};
 
@@ -51,42 +53,40 @@ impl Ends {
 }
 
 impl SessionTimers {
-    fn lock(&self) -> MutexGuard<'_, Ends> {
-        // No holder of the lock can panic between the changes of the two maps.
-        self.ends.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Restarts the time of a session that was created or renewed.
     pub(crate) fn renew(&self, session: &Session) {
         if let Some(ttl) = session.ttl {
             let end = Instant::now() + ttl * LIVES;
-            self.lock().set(session.id, end);
+            lock(&self.ends).set(session.id, end);
             self.changed.notify_one();
         }
     }
 
     /// The next session to end, if its time has come. Otherwise when to check again.
     fn next(&self) -> Result<SessionId, Option<Instant>> {
-        match self.lock().in_order.first() {
+        match lock(&self.ends).in_order.first() {
             Some((end, id)) if *end <= Instant::now() => Ok(*id),
             first => Err(first.map(|(end, _)| *end)),
         }
     }
 
     fn forget(&self, id: SessionId) {
-        self.lock().remove(id);
+        lock(&self.ends).remove(id);
     }
 }
 
 /// Ends sessions while this server leads.
-pub(crate) async fn run(raft: Raft, timers: Arc<SessionTimers>) {
-    let mut status = raft.watch_status();
-    while status.wait_for(Status::is_leader).await.is_ok() {
-        *timers.lock() = Ends::default();
+pub(crate) async fn run(
+    raft: Raft,
+    mut view: watch::Receiver<RaftView>,
+    timers: Arc<SessionTimers>,
+) {
+    while until(&mut view, |view| view.is_leader).await {
+        *lock(&timers.ends) = Ends::default();
         tokio::select! {
             () = adopt(&raft, &timers) => {}
             () = lead(&raft, &timers) => {}
-            _ended_or_deposed = status.wait_for(|now| !now.is_leader()) => {}
+            _ended_or_deposed = until(&mut view, |view| !view.is_leader) => {}
         }
     }
 }
@@ -98,7 +98,7 @@ async fn adopt(raft: &Raft, timers: &SessionTimers) {
     let watch = raft.watch(&Query::Sessions(SessionsOf::All));
     loop {
         for session in sessions(raft, SessionsOf::All) {
-            if !timers.lock().by_session.contains_key(&session.id) {
+            if !lock(&timers.ends).by_session.contains_key(&session.id) {
                 timers.renew(&session);
             }
         }

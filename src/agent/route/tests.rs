@@ -1,6 +1,6 @@
 //! A client among servers that behave as each test says, over loopback.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -65,7 +65,7 @@ impl Service for Script {
 }
 
 /// A server as the client sees it: a gossip member, and an open server port.
-pub(crate) struct FakeServer {
+struct FakeServer {
     gossip: Gossip,
     addr: SocketAddr,
     script: Arc<Script>,
@@ -73,10 +73,6 @@ pub(crate) struct FakeServer {
 }
 
 impl FakeServer {
-    pub(crate) async fn start(n: u8, client: &Gossip) -> Self {
-        Self::acting(n, client, IS_LED).await
-    }
-
     async fn acting(n: u8, client: &Gossip, act: Act) -> Self {
         let listener = Listener::bind(&Real, loopback(), identity(n)).unwrap();
         let addr = listener.addr();
@@ -102,7 +98,7 @@ impl FakeServer {
         }
     }
 
-    pub(crate) fn asked(&self) -> watch::Receiver<usize> {
+    fn asked(&self) -> watch::Receiver<usize> {
         self.script.asked.subscribe()
     }
 
@@ -173,8 +169,17 @@ pub(crate) fn client_of(n: u8) -> Gossip {
     gossip(n, Role::Client)
 }
 
-pub(crate) fn router(gossip: &Gossip, hold: Duration) -> Router {
-    Router::new(gossip.clone(), Pool::new(identity(100)), None, hold)
+/// A router without regular probes, so that the servers see only what the test causes.
+fn router(gossip: &Gossip, hold: Duration) -> Router {
+    let pool = Pool::new(identity(100));
+    let (peers, prober) = Peers::new(gossip.clone(), pool.clone());
+    tokio::spawn(prober.send_batches());
+    Router::new(gossip.clone(), pool, peers, None, hold)
+}
+
+/// The server that the client uses next.
+fn first(peers: &Peers) -> Probe {
+    peers.table(|table, _| table.servers().next()).unwrap()
 }
 
 /// A client and the servers that it knows.
@@ -195,11 +200,10 @@ async fn within<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Makes the client use this server next.
-fn prefer(router: &Router, server: &FakeServer) {
-    while router.order.first(&router.servers()) != Some(server.addr) {
-        router
-            .order
-            .failed(router.order.first(&router.servers()).unwrap());
+fn prefer(peers: &Peers, server: &FakeServer) {
+    while first(peers).addr != server.addr {
+        let other = first(peers).to;
+        peers.table(|table, _| table.demote(other));
     }
 }
 
@@ -216,7 +220,7 @@ fn write() -> Request {
 async fn a_question_to_a_server_that_is_gone_is_asked_elsewhere() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
-    prefer(&router, &servers[0]);
+    prefer(&router.peers, &servers[0]);
     let mut asked = servers[0].asked();
     let leave = async {
         asked.wait_for(|asked| *asked > 0).await.unwrap();
@@ -238,7 +242,7 @@ async fn a_question_to_a_server_that_is_gone_is_asked_elsewhere() {
 async fn a_server_that_does_not_answer_a_question_is_asked_last_from_then_on() {
     let (gossip, servers) = among(&[IS_LEADERLESS, IS_LED]).await;
     let router = router(&gossip, LONG);
-    prefer(&router, &servers[0]);
+    prefer(&router.peers, &servers[0]);
     for _ in 0..5 {
         within(router.forward(write())).await.unwrap();
     }
@@ -279,7 +283,7 @@ async fn a_change_that_was_under_way_when_its_server_died_is_in_doubt_and_not_ma
     for change in changes {
         let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
         let router = router(&gossip, LONG);
-        prefer(&router, &servers[0]);
+        prefer(&router.peers, &servers[0]);
         let mut asked = servers[0].asked();
         let death = async {
             asked.wait_for(|asked| *asked > 0).await.unwrap();
@@ -293,38 +297,50 @@ async fn a_change_that_was_under_way_when_its_server_died_is_in_doubt_and_not_ma
 }
 
 #[tokio::test]
-async fn a_client_that_asked_all_how_they_do_begins_with_one_that_is_led() {
-    let (gossip, servers) = among(&[IS_LEADERLESS, IS_LEADERLESS, IS_LED, IS_CONFUSED]).await;
-    // Every new client starts with a random server.
-    for _ in 0..10 {
-        let router = router(&gossip, LONG);
-        within(router.take_pulses()).await;
-        assert_eq!(router.order.first(&router.servers()), Some(servers[2].addr));
-    }
-}
-
-#[tokio::test]
-async fn a_client_that_asks_why_hears_one_that_is_led_and_leaves_the_others() {
-    for act in [IS_LEADERLESS, IS_CONFUSED] {
-        let (gossip, servers) = among(&[act, IS_LED]).await;
-        let router = router(&gossip, LONG);
-        prefer(&router, &servers[0]);
-        let told = within(router.why()).await.unwrap();
-        assert_eq!(told.said.reason, Reason::Ready);
-        assert_eq!(router.order.first(&router.servers()), Some(servers[1].addr));
-    }
-    let (gossip, _servers) = among(&[IS_LEADERLESS, IS_LEADERLESS]).await;
-    let told = within(router(&gossip, LONG).why()).await.unwrap();
-    assert_eq!(told.said.reason, Reason::NoLeader);
-}
-
-#[tokio::test]
 async fn a_read_at_a_server_that_hangs_is_asked_elsewhere() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
-    prefer(&router, &servers[0]);
+    prefer(&router.peers, &servers[0]);
     let told = within(router.forward(Request::Peers)).await;
     assert!(matches!(told, Ok(Response::Peers(_))), "{told:?}");
-    assert_eq!(servers[0].count(), 2, "the read, and whether it is there");
-    assert_eq!(router.order.first(&router.servers()), Some(servers[1].addr));
+    assert_eq!(servers[0].count(), 3, "the read and two probes");
+    assert_eq!(first(&router.peers).addr, servers[1].addr);
+}
+
+#[tokio::test]
+async fn an_answer_of_the_wrong_kind_is_an_error() {
+    let (gossip, _servers) = among(&[IS_CONFUSED]).await;
+    let answer = within(router(&gossip, LONG).ask(protocol::call::peers())).await;
+    assert!(answer.unwrap_err().to_string().contains("something else"));
+}
+
+#[tokio::test]
+async fn a_client_shows_the_reason_of_a_server_with_a_leader_and_moves_to_it() {
+    for act in [IS_LEADERLESS, IS_CONFUSED] {
+        let (gossip, servers) = among(&[act, IS_LED]).await;
+        let (peers, prober) = Peers::new(gossip, Pool::new(identity(100)));
+        prefer(&peers, &servers[0]);
+        let mut reason = peers.reason();
+        tokio::spawn(prober.run_client(watch::channel(false).1));
+        within(reason.changed()).await.unwrap();
+        assert!(reason.borrow().clone().unwrap().unwrap().is_ready());
+        assert_eq!(first(&peers).addr, servers[1].addr);
+    }
+}
+
+#[tokio::test]
+async fn a_client_probes_all_servers_at_first_and_then_only_its_own() {
+    let (gossip, servers) = among(&[IS_LED, IS_LEADERLESS]).await;
+    let (peers, prober) = Peers::new(gossip.clone(), Pool::new(identity(100)));
+    prefer(&peers, &servers[0]);
+    tokio::spawn(prober.run_client(watch::channel(false).1));
+    within(servers[0].asked().wait_for(|asked| *asked >= 3))
+        .await
+        .unwrap();
+    assert_eq!(servers[1].count(), 1);
+    // A new server makes it rank all of them again.
+    let _new = FakeServer::acting(3, &gossip, IS_LED).await;
+    within(servers[1].asked().wait_for(|asked| *asked >= 2))
+        .await
+        .unwrap();
 }

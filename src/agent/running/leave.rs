@@ -26,10 +26,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// How long a leaving server waits to be removed from raft (as in Consul).
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long the remaining servers may take to answer before the leave. Chosen: far longer than a
-/// busy server needs.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-
 /// Pause before a leaving leader tries again to hand leadership over. Chosen: a hanging voter comes
 /// back within seconds or not at all, and another attempt costs nothing.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -91,14 +87,11 @@ impl Parts {
     /// The servers, with those marked as failed that gossip sees as alive but that do not answer.
     /// Gossip keeps a hanging process for ten seconds, and does not notice a closed server port.
     async fn answering(&self, servers: Vec<Server>, own: RaftId) -> Vec<Server> {
+        let now = self.peers.now();
         let asked = servers.into_iter().map(|mut server| async move {
-            if server.status == MemberStatus::Alive && server.raft_id != own {
-                let answer = call::leader()
-                    .send(self.router.pool(), server.addr, ANSWER_WITHIN)
-                    .await;
-                if answer.is_err() {
-                    server.status = MemberStatus::Failed;
-                }
+            let is_other = server.status == MemberStatus::Alive && server.raft_id != own;
+            if is_other && !self.peers.answers(server.raft_id, server.addr, now).await {
+                server.status = MemberStatus::Failed;
             }
             server
         });

@@ -3,6 +3,7 @@
 pub(crate) mod leave;
 pub(crate) mod register;
 pub(crate) mod reload;
+pub(crate) mod removal;
 pub(crate) mod service_store;
 
 use std::net::SocketAddr;
@@ -13,13 +14,15 @@ use tracing::{info, warn};
 
 use crate::agent::common::End;
 use crate::agent::common::members::alive_servers;
+use crate::agent::common::raft_view::RaftView;
 use crate::agent::join::failures;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
+use crate::agent::peers::Peers;
 use crate::agent::route::Router;
 use crate::agent::server::bootstrap::Founding;
-use crate::agent::why::{Why, Word};
+use crate::agent::why::Why;
 use crate::config::Config;
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
@@ -28,7 +31,7 @@ use crate::http::{NodeError, OWN_ADDRESS};
 use crate::raft::Raft;
 use crate::services::Services;
 use crate::tls::Tls;
-use crate::types::Address;
+use crate::types::{Address, Reason};
 use reload::Settings;
 
 /// The modules of one agent.
@@ -40,6 +43,7 @@ pub(crate) struct Parts {
     pub(crate) gossip: Gossip,
     pub(crate) router: Arc<Router>,
     pub(crate) raft: Option<Raft>,
+    pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) founding: Option<Arc<Founding>>,
     pub(crate) lookup: Lookup,
     /// The services beside this agent.
@@ -52,8 +56,8 @@ pub(crate) struct Parts {
     pub(crate) settings: Arc<Settings>,
     /// Why the agent does not serve.
     pub(crate) why: Why,
-    /// The reason that a server gave to this client.
-    pub(crate) told: watch::Receiver<Word>,
+    /// What is known about the other servers.
+    pub(crate) peers: Arc<Peers>,
     /// The current certificates.
     pub(crate) tls: Tls,
     /// The machine's clock, for times that are shown.
@@ -66,19 +70,17 @@ impl Parts {
         self.host.now_ms()
     }
 
-    /// The state of the bootstrap in one word; `client` on a client.
+    /// The state of the bootstrap in one word. It is derived from the agent's reason, so that the
+    /// two cannot contradict each other. A client that no conflict keeps out says `client`.
     pub(crate) fn founding_state(&self) -> String {
-        if let Some(refused) = conflicts::refusal(&self.gossip) {
-            return refused.reason.code().to_owned();
-        }
-        let is_blank = self.membership.cluster().is_none();
-        if let Some(torn) = conflicts::ambiguity(&self.gossip).filter(|_| is_blank) {
-            return torn.reason.code().to_owned();
-        }
-        match &self.founding {
-            Some(founding) => founding.said().reason.code().to_owned(),
-            None => "client".to_owned(),
-        }
+        let conflict =
+            conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
+        let code = match self.why.said().reason {
+            _ if self.raft.is_none() && conflict.is_none() => "client",
+            Reason::Ready => Reason::Formed.code(),
+            reason => reason.code(),
+        };
+        code.to_owned()
     }
 
     /// Joins an address given by an operator. The agent's own address does not count as a join.

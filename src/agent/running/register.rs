@@ -15,10 +15,10 @@ use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::agent::common::raft_view::RaftView;
 use crate::agent::protocol::call;
 use crate::agent::protocol::upgrade;
 use crate::agent::route::Router;
-use crate::agent::route::local::Local;
 use crate::config::Config;
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
@@ -28,8 +28,6 @@ use crate::state::{
 };
 use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
 
-/// Pause between checks while this server is not in the raft configuration yet.
-const WELCOME_EVERY: Duration = Duration::from_millis(10);
 /// How long a blocking read of another node waits for a change.
 const LOOK_WITHIN: Duration = Duration::from_mins(5);
 /// When the servers or the leader change, all agents notice at once. Each compares its services
@@ -42,6 +40,7 @@ pub(crate) struct AgentCatalogue {
     router: Arc<Router>,
     gossip: Gossip,
     settings: watch::Receiver<Arc<Config>>,
+    raft_view: watch::Receiver<RaftView>,
     /// Whether the leader refused to write services because an older server could not read them.
     was_refused: AtomicBool,
 }
@@ -51,11 +50,13 @@ impl AgentCatalogue {
         router: Arc<Router>,
         gossip: Gossip,
         settings: watch::Receiver<Arc<Config>>,
+        raft_view: watch::Receiver<RaftView>,
     ) -> Self {
         Self {
             router,
             gossip,
             settings,
+            raft_view,
             was_refused: AtomicBool::new(false),
         }
     }
@@ -112,8 +113,13 @@ impl Catalogue for AgentCatalogue {
     fn ready(&self) -> BoxFuture<'_, ()> {
         async {
             self.router.servers_known().await;
+            let (mut view, mut members) = (self.raft_view.clone(), self.gossip.watch());
             while !self.router.is_welcome() || self.is_leaving() {
-                sleep(WELCOME_EVERY).await;
+                tokio::select! {
+                    Ok(()) = view.changed() => {}
+                    Ok(()) = members.changed() => {}
+                    else => std::future::pending().await,
+                }
             }
         }
         .boxed()
@@ -168,22 +174,16 @@ pub(crate) async fn tell_news(
     router: Arc<Router>,
     gossip: Gossip,
     mut settings: watch::Receiver<Arc<Config>>,
+    mut view: watch::Receiver<RaftView>,
 ) {
     let servers = || {
         let mut servers: Vec<SocketAddr> = router.servers();
         servers.sort_unstable();
         servers
     };
-    let leader = || router.local().and_then(Local::leader);
     let mut members = gossip.watch();
-    let mut known = (servers(), leader());
+    let mut known = (servers(), view.borrow().leader);
     loop {
-        let other_leader = async {
-            match router.local() {
-                Some(local) => local.leader_changed(known.1).await,
-                None => std::future::pending().await,
-            }
-        };
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
@@ -194,10 +194,10 @@ pub(crate) async fn tell_news(
                 continue;
             }
             Ok(()) = members.changed() => {}
-            () = other_leader => {}
+            Ok(()) = view.changed() => {}
             else => return,
         }
-        let now = (servers(), leader());
+        let now = (servers(), view.borrow().leader);
         if now != known {
             known = now;
             let pause = NEWS_WITHIN.mul_f64(rand::rng().random());

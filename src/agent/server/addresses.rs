@@ -6,32 +6,29 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::agent::common::members::alive_servers;
-use crate::raft::{PeerStatus, Raft};
+use crate::agent::common::raft_view::RaftView;
+use crate::raft::Raft;
 use crate::types::Member;
 
 /// Passes on the addresses that living servers announce by gossip, and passes them on again when
 /// raft's configuration changes: raft ignores the address of a server that is not in its
 /// configuration yet.
-pub(crate) async fn run(mut members: watch::Receiver<Arc<[Member]>>, raft: Raft) {
-    let mut status = raft.watch_status();
+pub(crate) async fn run(
+    mut members: watch::Receiver<Arc<[Member]>>,
+    raft: Raft,
+    mut view: watch::Receiver<RaftView>,
+) {
     loop {
         let now = Arc::clone(&members.borrow_and_update());
-        let configured = status.status().peers;
         for (_, server) in alive_servers(&now) {
             raft.learn_address(server.raft_id, server.rpc_addr);
         }
         tokio::select! {
             Ok(()) = members.changed() => {}
-            Ok(_) = status.wait_for(|status| !is_same(&status.peers, &configured)) => {}
+            Ok(()) = view.changed() => {}
             else => return,
         }
     }
-}
-
-/// Whether both lists have the same servers at the same addresses.
-fn is_same(now: &[PeerStatus], before: &[PeerStatus]) -> bool {
-    let where_is = |status: &PeerStatus| (status.id, status.peer.rpc_addr);
-    now.iter().map(where_is).eq(before.iter().map(where_is))
 }
 
 #[cfg(test)]
@@ -46,6 +43,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
+    use crate::agent::common::raft_view::follow;
     use crate::host::Storage;
     use crate::http::fake::server;
     use crate::raft::{Peer, RaftConfig, Transport, TransportError};
@@ -94,7 +92,9 @@ mod tests {
         let raft = Raft::start(settings, own_id, Storage::Nowhere, transport);
         let raft = raft.await.unwrap();
         let (_members, told) = watch::channel(Arc::from([own, other]));
-        tokio::spawn(run(told, raft.clone()));
+        let (view, seen) = watch::channel(RaftView::default());
+        tokio::spawn(follow(raft.clone(), view));
+        tokio::spawn(run(told, raft.clone(), seen));
         // Gossip knows the new address before raft has any peer, and the list does not change
         // again.
         tokio::task::yield_now().await;

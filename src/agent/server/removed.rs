@@ -1,52 +1,30 @@
-//! Stops a server that an operator has removed from its cluster, and keeps it from starting again
-//! with the same data.
-//!
-//! A removed server is not told, because raft no longer talks to it. So a server that hears no
-//! leader asks the other servers whether it was removed. They know it from the replicated state,
-//! and answer yes only if their own raft configuration is without this server.
+//! The record of a server that an operator has removed from its cluster. It keeps the server from
+//! starting again with the same data.
 
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::{MissedTickBehavior, interval, sleep};
-use tracing::{error, info};
 
-use crate::agent::common::{AgentError, End, chain};
-use crate::agent::protocol::call;
-use crate::agent::running::Parts;
+use crate::agent::common::AgentError;
 use crate::datadir::DataDir;
-use crate::raft::Raft;
 use crate::state::RemovalEntry;
 use crate::telemetry::rfc3339;
-use crate::types::{ClusterId, MemberStatus, RaftId, Reason};
+use crate::types::{ClusterId, RaftId, Reason};
 use crate::why::Said;
 
 /// Name of the record in the data directory.
 pub(crate) const RECORD: &str = "removed";
 
-/// How often a server without a leader asks. Chosen: a removed server stops before it can disturb
-/// the cluster, and other servers have to answer one small question per second.
-const ASK_EVERY: Duration = Duration::from_secs(1);
-
-/// How long a server may take to answer. Chosen: it answers from memory.
-const ASK_DEADLINE: Duration = Duration::from_secs(1);
-
-/// How long a removed server still answers requests, so that probes see the reason. Chosen: probes
-/// usually come every second.
-const SHOWN_FOR: Duration = Duration::from_secs(1);
-
 /// The stored record of a removal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Verdict {
-    cluster: ClusterId,
-    said: RemovalEntry,
+    pub(crate) cluster: ClusterId,
+    pub(crate) said: RemovalEntry,
 }
 
 impl Verdict {
     /// One line for the operator: who removed the server, when, and what to do.
-    fn prose(&self, dir: &DataDir) -> String {
+    pub(crate) fn prose(&self, dir: &DataDir) -> String {
         let RemovalEntry { removal, index } = &self.said;
         let through = removal.through.as_ref();
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
@@ -75,64 +53,13 @@ pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
     }
 }
 
-/// Runs until this server finds out that it was removed.
-pub(crate) async fn run(parts: Arc<Parts>, raft: Raft) {
-    let mut tick = interval(ASK_EVERY);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tick.tick().await;
-        let status = raft.status();
-        // A server that hears a leader, and is in the raft configuration, was not removed.
-        let is_led = status.leader.is_some() && status.peer(status.id).is_some();
-        if let Some(cluster) = parts.membership.cluster().filter(|_| !is_led)
-            && let Some(said) = ask(&parts, cluster, status.id).await
-        {
-            return stop(&parts, Verdict { cluster, said }).await;
-        }
-    }
-}
-
-/// Asks the other servers whether this one was removed.
-async fn ask(parts: &Parts, cluster: ClusterId, own: RaftId) -> Option<RemovalEntry> {
-    let members = parts.gossip.members();
-    let ours = members.iter().filter(|member| {
-        member.status == MemberStatus::Alive && member.says.cluster == Some(cluster)
-    });
-    let servers = ours.filter_map(|member| member.says.server());
-    let others = servers.filter(|server| server.raft_id != own);
-    let asked = others.map(|server| async {
-        call::removal(own)
-            .send(parts.router.pool(), server.rpc_addr, ASK_DEADLINE)
-            .await
-            .ok()?
-    });
-    let answers = futures_util::future::join_all(asked).await;
-    let mut said = answers.into_iter().flatten();
-    said.find(|said| said.removal.raft_id == own)
-}
-
 /// The removal as a reason. Its line does not repeat the code.
-fn as_said(prose: &str) -> Said {
+pub(crate) fn as_said(prose: &str) -> Said {
     let line = prose.strip_prefix("removed: ").unwrap_or(prose);
     Said {
         line: line.to_owned(),
         ..Said::plain(Reason::Removed)
     }
-}
-
-/// Shows the reason first, while the API still answers. Then writes the record, and leaves gossip,
-/// so that the others do not see a failed server.
-async fn stop(parts: &Parts, verdict: Verdict) {
-    let why = verdict.prose(&parts.dir);
-    parts.why.remove(as_said(&why)).await;
-    let stored = parts.dir.work(move |dir| dir.store(RECORD, &verdict)).await;
-    if let Err(error) = stored {
-        error!(target: "agent.server", error = %chain(&error),
-            "cannot record the removal; the next start asks again");
-    }
-    info!(target: "agent.server", reason = RECORD, "leaving the cluster");
-    tokio::join!(parts.gossip.leave(), sleep(SHOWN_FOR));
-    let _already_ending = parts.end.try_send(End::Failed(why));
 }
 
 #[cfg(test)]

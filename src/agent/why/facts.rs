@@ -1,20 +1,45 @@
 //! Collects the facts from which the reason is chosen.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::Sight;
+use super::peers::{leader_unreached, port_unreached};
+use super::{Sight, Why};
 use crate::agent::common::members::{alive_servers, is_alone, other_servers};
+use crate::agent::common::raft_view::RaftView;
+use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
-use crate::agent::running::Parts;
-use crate::raft::Status;
+use crate::agent::peers::Peers;
+use crate::agent::server::bootstrap::Founding;
+use crate::gossip::Gossip;
+use crate::host::Host;
+use crate::raft::{Raft, Status};
+use crate::tls::Tls;
 use crate::types::{Member, MemberStatus, NodeId};
-use crate::why::{Facts, Voter};
+use crate::why::{Facts, Said, Voter};
 
 /// How long messages with another gossip key are reported. Chosen: an agent that looks for others
 /// tries again within the longest interval, 30 s by default.
 const KEY_NEWS: Duration = Duration::from_secs(40);
+
+/// Where the facts come from.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    pub(crate) why: Why,
+    pub(crate) gossip: Gossip,
+    pub(crate) raft: Option<Raft>,
+    pub(crate) raft_view: watch::Receiver<RaftView>,
+    pub(crate) membership: Arc<Membership>,
+    pub(crate) founding: Option<Arc<Founding>>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) tls: Tls,
+    pub(crate) registered: watch::Receiver<bool>,
+    pub(crate) bootstrap_expect: Option<u32>,
+    pub(crate) host: Arc<dyn Host>,
+}
 
 /// Collects the facts. Remembers what can only be seen by comparing two moments.
 #[derive(Debug)]
@@ -27,57 +52,54 @@ pub(super) struct Gatherer {
 }
 
 impl Gatherer {
-    pub(super) fn new(parts: &Parts) -> Self {
+    pub(super) fn new(inputs: &Inputs) -> Self {
         Self {
-            own: parts.gossip.own().node_id,
+            own: inputs.gossip.own().node_id,
             goal: None,
             turned_key: 0,
             turned_key_at: None,
         }
     }
 
-    pub(super) fn facts(&mut self, parts: &Parts) -> Facts {
-        let members = parts.gossip.members();
-        let status = parts.raft.as_ref().map(crate::raft::Raft::status);
+    pub(super) fn facts(&mut self, inputs: &Inputs) -> Facts {
+        let members = inputs.gossip.members();
+        let status = inputs.raft.as_ref().map(Raft::status);
         let is_led = status
             .as_ref()
             .is_some_and(|status| status.leader.is_some());
         let servers = self.servers(&members);
-        let is_registered = *parts.registered.borrow();
+        let is_registered = *inputs.registered.borrow();
         Facts {
             is_server: status.is_some(),
-            leaving: parts.why.leaving.borrow().clone(),
-            removed: parts.why.removed.borrow().clone(),
-            cluster: parts.membership.cluster(),
+            leaving: inputs.why.leaving.borrow().clone(),
+            removed: inputs.why.removed.borrow().clone(),
+            cluster: inputs.membership.cluster(),
             is_alone: is_alone(&members, self.own),
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
-            refusal: conflicts::refusal(&parts.gossip),
-            ambiguity: conflicts::ambiguity(&parts.gossip),
-            strangers: conflicts::strangers(&parts.gossip),
-            lacking: lacking(parts, servers.len()),
-            tls_called: conflicts::tls(&parts.tls, &members, false),
-            tls_caller: conflicts::tls(&parts.tls, &members, true),
+            refusal: conflicts::refusal(&inputs.gossip),
+            ambiguity: conflicts::ambiguity(&inputs.gossip),
+            strangers: conflicts::strangers(&inputs.gossip),
+            lacking: lacking(inputs, servers.len()),
+            tls_called: conflicts::tls(&inputs.tls, &members, false),
+            tls_caller: conflicts::tls(&inputs.tls, &members, true),
             is_called_with_another_key: self
-                .is_called_with_another_key(parts.gossip.counters().turned_key),
-            founding: parts.founding.as_ref().map(|founding| founding.said()),
+                .is_called_with_another_key(inputs.gossip.counters().turned_key),
+            founding: inputs.founding.as_ref().map(|founding| founding.said()),
             voters: status
                 .map(|status| voters(&status, &members))
                 .unwrap_or_default(),
-            not_calling: parts
-                .founding
-                .as_ref()
-                .map(|founding| founding.callers().missing(&members, self.own))
-                .unwrap_or_default(),
-            cut_off: parts.founding.as_ref().and_then(|one| one.cut_off()),
-            leader_unreached: parts
-                .founding
-                .as_ref()
-                .and_then(|one| one.leader_unreached()),
+            not_calling: inputs
+                .peers
+                .table(|table, now| table.not_calling(now).into_iter().collect()),
+            cut_off: cut_off(inputs).filter(|_| !is_led),
+            leader_unreached: inputs
+                .peers
+                .table(|table, now| table.unreachable_leader(now).map(leader_unreached)),
             servers,
             gone: gone(&members),
-            told: parts.told.borrow().clone(),
-            sources: parts.why.sights.borrow().iter().map(Sight::now).collect(),
+            told: inputs.peers.reason().borrow().clone(),
+            sources: inputs.why.sights.borrow().iter().map(Sight::now).collect(),
         }
     }
 
@@ -115,9 +137,21 @@ impl Gatherer {
     }
 }
 
+/// Why this server hears no leader, if others have one that cannot connect to it.
+fn cut_off(inputs: &Inputs) -> Option<Said> {
+    let leaders = inputs.peers.table(|table, now| table.unheard_leaders(now));
+    if leaders.is_empty() {
+        return None;
+    }
+    Some(port_unreached(
+        inputs.gossip.own().server()?.rpc_addr,
+        &leaders,
+    ))
+}
+
 /// How many servers are missing to reach `bootstrap_expect`, counting this one.
-fn lacking(parts: &Parts, others: usize) -> usize {
-    let expect = parts.config.bootstrap_expect.unwrap_or(0);
+fn lacking(inputs: &Inputs, others: usize) -> usize {
+    let expect = inputs.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);
     expect.saturating_sub(others.saturating_add(1))
 }

@@ -5,28 +5,34 @@
 //! still running.
 
 mod facts;
-mod told;
+mod peers;
 
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use crate::agent::common::lock;
+use crate::agent::common::raft_view::RaftView;
 use crate::agent::join::Sight;
-use crate::agent::running::Parts;
+use crate::agent::peers::ServerReason;
 use crate::types::{Reason, Stage};
 use crate::why::{Report, Said, decide};
 use facts::Gatherer;
-pub(crate) use told::{Word, ask_servers};
+pub(crate) use facts::Inputs;
+pub(crate) use peers::of_servers;
 
-/// How often facts are checked that report no event. Chosen: probes and the service manager must
-/// learn of a change well within a second.
+/// How often the facts that report no event are checked while the agent is not ready. Chosen:
+/// health checks and the service manager must learn of a change well within a second.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The same while it is ready. Then every change is an event, except that the leader's port has
+/// been silent for too long.
+const LOOK_EVERY_READY: Duration = Duration::from_secs(1);
 /// How long one turn of the loop may take before the agent counts as not live. Chosen: a busy
 /// machine delays a turn by one or two seconds, a hang by far more.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
@@ -172,18 +178,20 @@ impl Why {
 }
 
 /// Runs until the agent stops.
-pub(crate) async fn run(parts: Arc<Parts>, teller: Teller) {
-    let mut gatherer = Gatherer::new(&parts);
-    let mut events = Events::new(&parts);
-    let mut look = interval(LOOK_EVERY);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(inputs: Inputs, teller: Teller) {
+    let mut gatherer = Gatherer::new(&inputs);
+    let mut events = Events::new(&inputs);
     loop {
-        let facts = gatherer.facts(&parts);
-        teller.tell(decide(&facts), facts.cluster.is_some(), parts.now_ms());
-        tokio::select! {
-            _ = look.tick() => {}
-            () = events.next() => {}
-        }
+        let facts = gatherer.facts(&inputs);
+        let said = decide(&facts);
+        let pause = if said.reason == Reason::Ready {
+            LOOK_EVERY_READY
+        } else {
+            LOOK_EVERY
+        };
+        teller.tell(said, facts.cluster.is_some(), inputs.host.now_ms());
+        let _event_or_pause = timeout(pause, events.next()).await;
     }
 }
 
@@ -210,7 +218,7 @@ impl Teller {
     /// Whether to log this reason now, which also marks it as logged. A new code is logged at once;
     /// a new text for the same code only now and then.
     fn is_line(&self, said: &Said) -> bool {
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {
             let is_late = at.elapsed() >= LOG_EVERY;
             last.reason != said.reason || (last.line != said.line && is_late)
@@ -241,17 +249,21 @@ struct Events {
     removed: watch::Receiver<Option<Said>>,
     founding: Option<watch::Receiver<Said>>,
     registered: watch::Receiver<bool>,
+    raft: watch::Receiver<RaftView>,
+    told: watch::Receiver<ServerReason>,
 }
 
 impl Events {
-    fn new(parts: &Parts) -> Self {
+    fn new(inputs: &Inputs) -> Self {
         Self {
-            members: parts.gossip.watch(),
-            sights: parts.why.sights.clone(),
-            leaving: parts.why.leaving.subscribe(),
-            removed: parts.why.removed.subscribe(),
-            founding: parts.founding.as_ref().map(|founding| founding.watch()),
-            registered: parts.registered.clone(),
+            members: inputs.gossip.watch(),
+            sights: inputs.why.sights.clone(),
+            leaving: inputs.why.leaving.subscribe(),
+            removed: inputs.why.removed.subscribe(),
+            founding: inputs.founding.as_ref().map(|founding| founding.watch()),
+            registered: inputs.registered.clone(),
+            raft: inputs.raft_view.clone(),
+            told: inputs.peers.reason(),
         }
     }
 
@@ -269,6 +281,8 @@ impl Events {
             Ok(()) = self.leaving.changed() => {}
             Ok(()) = self.removed.changed() => {}
             Ok(()) = self.registered.changed() => {}
+            Ok(()) = self.raft.changed() => {}
+            Ok(()) = self.told.changed() => {}
             Ok(()) = founding => {}
             else => std::future::pending().await,
         }

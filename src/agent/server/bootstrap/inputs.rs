@@ -6,8 +6,10 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::common::End;
+use crate::agent::common::raft_view::RaftView;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
+use crate::agent::peers::Peers;
 use crate::bootstrap::{self, Server};
 use crate::datadir::DataDirError;
 use crate::gossip::Gossip;
@@ -31,6 +33,8 @@ pub(crate) struct Rooms {
     pub(crate) raft: Raft,
     pub(crate) gossip: Gossip,
     pub(crate) pool: Pool,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) evidence: watch::Receiver<Evidence>,
     pub(crate) end: mpsc::Sender<End>,

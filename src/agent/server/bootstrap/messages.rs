@@ -1,10 +1,7 @@
 //! The state of the bootstrap in words, for states that the rules themselves do not describe.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::unheard::Leader;
 use crate::autopilot::QuorumLost;
 use crate::bootstrap::Waiting;
 use crate::types::{ClusterId, Member, MemberStatus, Reason};
@@ -72,40 +69,6 @@ pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
             since.as_secs()
         ),
         missing: Vec::new(),
-    }
-}
-
-/// Other servers have a leader, and it cannot connect to this server's port.
-pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>, since: Duration) -> Said {
-    let told: Vec<String> = leaders
-        .iter()
-        .map(|leader| format!("{} at {}", leader.name, leader.addr))
-        .collect();
-    let names = leaders.iter().map(|leader| leader.name.clone());
-    Said {
-        reason: Reason::PortUnreached,
-        line: format!(
-            "other servers have the leader {}, but nothing from it has reached this server's port \
-             {own} for {} s; open that port for it, or correct `advertise_addr`",
-            told.join(" or "),
-            since.as_secs()
-        ),
-        missing: names.collect(),
-    }
-}
-
-/// This server hears the leader, but cannot connect to the leader's port.
-pub(super) fn leader_unreached(leader: &Leader, since: Duration) -> Said {
-    let Leader { name, addr } = leader;
-    Said {
-        reason: Reason::PortUnreached,
-        line: format!(
-            "the leader {name} is heard, but its server port {addr} has not answered for {} s, \
-             so requests through this server fail; open that port for this server, or correct \
-             `advertise_addr` of {name}",
-            since.as_secs()
-        ),
-        missing: vec![name.clone()],
     }
 }
 

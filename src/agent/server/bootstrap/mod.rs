@@ -7,42 +7,37 @@
 
 mod abandon;
 mod admission;
-mod callers;
 mod events;
 mod facts;
 mod inputs;
-mod leader_port;
 mod ledger;
 mod messages;
 mod progress;
 mod quorum;
 mod round;
-mod unheard;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify, watch};
 use tracing::{debug, info, warn};
 
-use crate::agent::common::{End, chain, lock};
+use crate::agent::common::publish;
+use crate::agent::common::{End, chain};
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Seat, Speech,
 };
-use crate::types::{ClusterId, NodeId, RaftId, Reason};
+use crate::peers::{self, Probe};
+use crate::types::{ClusterId, NodeId, Reason};
 use crate::why::{self, Said};
 
-use callers::Callers;
 use events::Events;
-use facts::Heard;
+use facts::Fates;
 pub(crate) use inputs::{FoundingError, Rooms, Terms};
-use leader_port::LeaderPort;
 pub(crate) use ledger::{Book, RECORD};
-use unheard::Unheard;
 
-/// How long a server may take to report its standing. Chosen: a hundred round trips within a
+/// How long a server may take to answer about a proposal. Chosen: a hundred round trips within a
 /// datacenter, and a busy disk.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 /// How often the facts are checked when no event reports a change.
@@ -59,15 +54,12 @@ pub(crate) struct Founding {
     rooms: Rooms,
     book: Mutex<Book>,
     speech: watch::Receiver<Option<Speech>>,
-    heard: std::sync::Mutex<Heard>,
+    fates: std::sync::Mutex<Fates>,
     /// Whether every source has answered or timed out once.
     sources_heard: watch::Sender<bool>,
     said: watch::Sender<Said>,
     /// The state of the bootstrap for programs; `None` once there is a cluster.
     stands: watch::Sender<Option<why::Founding>>,
-    callers: Callers,
-    unheard: Unheard,
-    leader_port: LeaderPort,
     changed: Notify,
 }
 
@@ -78,13 +70,10 @@ impl Founding {
             rooms,
             speech: book.speech(),
             book: Mutex::new(book),
-            heard: std::sync::Mutex::default(),
+            fates: std::sync::Mutex::default(),
             sources_heard: watch::Sender::new(false),
             said: watch::Sender::new(messages::starting()),
             stands: watch::Sender::new(None),
-            callers: Callers::default(),
-            unheard: Unheard::new(),
-            leader_port: LeaderPort::default(),
             changed: Notify::new(),
         }
     }
@@ -104,18 +93,12 @@ impl Founding {
         self.stands.subscribe()
     }
 
-    /// The servers that have called this server's port.
-    pub(crate) const fn callers(&self) -> &Callers {
-        &self.callers
-    }
-
     /// Answers another server. A promise is on disk before this returns.
     pub(crate) async fn answer(
         &self,
         from: NodeId,
         message: &Message,
     ) -> Result<Answer, FoundingError> {
-        self.callers.note(from);
         let mut book = self.book.lock().await;
         let step = bootstrap::answer(&self.view(&book), message);
         if let Some(next) = step.write {
@@ -140,8 +123,7 @@ impl Founding {
             conflicts::sources_heard(self.rooms.evidence.clone()).await;
             self.sources_heard.send_replace(true);
         };
-        let ports = async { tokio::join!(self.watch_port(), self.watch_leader_port()) };
-        tokio::join!(founding, hearing, self.hear_raft(), ports);
+        tokio::join!(founding, hearing, self.hear_raft());
     }
 
     /// Removes the marker once raft has written to this disk: from then on an empty log is a lost
@@ -285,20 +267,25 @@ impl Founding {
 
     /// Asks these servers at the same time, and records their answers or their silence.
     async fn ask(&self, questions: Vec<Question>) {
-        let asked = questions.into_iter().map(|question| async move {
-            let message = match &question.about {
-                Some(proposal) => Message::AskAbout(proposal.clone()),
-                None => Message::Ask,
-            };
-            let answer = round::send(&self.rooms.pool, &question.to, message, ASK_DEADLINE).await;
-            (question, answer)
-        });
-        let answers = futures_util::future::join_all(asked).await;
-        let members = self.rooms.gossip.members();
-        let mut heard = lock(&self.heard);
-        heard.forget_strangers(&members);
-        for (question, answer) in answers {
-            heard.note(&question, answer);
+        let (mut probes, mut asked) = (Vec::new(), Vec::new());
+        for Question { to, about } in questions {
+            match about {
+                None => probes.push(Probe {
+                    to: to.raft_id,
+                    addr: to.rpc_addr,
+                    question: peers::Question::Standing,
+                }),
+                Some(proposal) => asked.push(async move {
+                    let message = Message::AskAbout(proposal);
+                    let answer = round::send(&self.rooms.pool, &to, message, ASK_DEADLINE).await;
+                    (to.raft_id, answer)
+                }),
+            }
+        }
+        let asked = futures_util::future::join_all(asked);
+        let ((), answers) = tokio::join!(self.rooms.peers.probe(probes), asked);
+        for (server, answer) in answers {
+            self.note_fate(server, answer);
         }
     }
 
@@ -308,12 +295,7 @@ impl Founding {
         if matches!(decision, Decision::Ask(_)) {
             return;
         }
-        let next = progress::stand(view, decision);
-        self.stands.send_if_modified(|now| {
-            let is_news = *now != next;
-            *now = next;
-            is_news
-        });
+        publish(&self.stands, progress::stand(view, decision));
     }
 
     /// Publishes the state of the bootstrap in words. The reason of the agent as a whole is chosen
@@ -388,6 +370,3 @@ fn log_change(change: Change) {
         }
     }
 }
-
-/// Answers by the raft id of the server.
-type ByDisk<T> = BTreeMap<RaftId, T>;

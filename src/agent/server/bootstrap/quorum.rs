@@ -5,16 +5,17 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::timeout;
 
 use super::{Founding, messages};
+use crate::agent::common::raft_view::until;
 use crate::agent::server::leader::{peers, servers};
 use crate::autopilot::quorum_lost;
 use crate::raft::Status;
 use crate::types::ClusterId;
 use crate::why::Said;
 
-/// How often this is checked: raft does not report that it hears no leader.
+/// How often the voters are checked while there is no leader.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long there must be no leader before voters are reported as missing. Chosen: three elections.
 /// A leader that died stays in the member list for two more seconds, and a correct reason is
@@ -22,29 +23,29 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Founding {
-    /// Runs until the agent stops.
-    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+    /// Runs until raft ends.
     pub(super) async fn watch_quorum(&self, cluster: ClusterId) {
-        let mut led_at = Instant::now();
-        let mut look = interval(LOOK_EVERY);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            look.tick().await;
-            let status = self.rooms.raft.status();
-            if status.leader.is_some() {
-                led_at = Instant::now();
+        let mut view = self.rooms.raft_view.clone();
+        while until(&mut view, |view| view.leader.is_none()).await {
+            let mut pause = PATIENCE;
+            loop {
+                match timeout(pause, until(&mut view, |view| view.leader.is_some())).await {
+                    Ok(true) => break,
+                    Ok(false) => return,
+                    Err(_elapsed) => {
+                        self.say(self.why_leaderless(cluster, &self.rooms.raft.status()));
+                    }
+                }
+                pause = LOOK_EVERY;
             }
-            self.say(if led_at.elapsed() < PATIENCE {
-                messages::formed(cluster)
-            } else {
-                self.why_leaderless(cluster, &status)
-            });
+            self.say(messages::formed(cluster));
         }
     }
 
     fn why_leaderless(&self, cluster: ClusterId, status: &Status) -> Said {
         let members = self.rooms.gossip.members();
-        match quorum_lost(&peers(status), &servers(&members), &self.deaf()) {
+        let silent = self.rooms.peers.table(|table, now| table.silent(now));
+        match quorum_lost(&peers(status), &servers(&members), &silent) {
             Some(lost) => messages::quorum_lost(&lost),
             // The leader that added this server was lost before it could send the list of voters.
             None if status.peers.is_empty() => messages::joining(cluster, &members),

@@ -9,7 +9,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
 use super::{ASK_DEADLINE, Founding, FoundingError};
-use crate::agent::common::lock;
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
@@ -71,7 +70,10 @@ impl Founding {
             }
             match timeout_at(until, answers.next()).await {
                 Ok(Some(Some(answer))) => {
-                    lock(&self.heard).note_standing(answer.from, Some(answer.standing));
+                    let (from, standing) = (answer.from, Some(answer.standing));
+                    self.rooms
+                        .peers
+                        .table(|table, now| table.note_standing(from, standing, now));
                     tally.hear(&answer);
                 }
                 Ok(Some(None)) => {}

@@ -6,24 +6,28 @@
 
 pub(crate) mod health;
 pub(crate) mod member_nodes;
-pub(crate) mod newcomer;
 pub(crate) mod stale_nodes;
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
+use crate::agent::common::raft_view::{RaftView, until};
+use crate::agent::peers::Peers;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
 use crate::gossip::Gossip;
+use crate::peers::{Probe, Question};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::state::Command;
+use crate::tls::Tls;
 use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, RaftId};
 
 use crate::agent::protocol::upgrade;
 use health::Health;
 use member_nodes::Enrolment;
-use newcomer::Newcomers;
 use stale_nodes::Ghosts;
 
 /// How often a leader checks the servers: no event reports that a learner has caught up or become
@@ -37,36 +41,21 @@ const ANSWERING: Duration = Duration::from_secs(2);
 /// Carries out a leader's duties while this server leads.
 #[derive(Debug)]
 pub(crate) struct Reconciler {
-    raft: Raft,
-    gossip: Gossip,
-    health: Health,
-    newcomers: Newcomers,
+    pub(crate) raft: Raft,
+    pub(crate) raft_view: watch::Receiver<RaftView>,
+    pub(crate) gossip: Gossip,
+    pub(crate) health: Health,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) tls: Tls,
     /// Autopilot's settings until a leader has stored some.
-    initial: AutopilotConfig,
+    pub(crate) initial: AutopilotConfig,
 }
 
 impl Reconciler {
-    /// `initial` are the settings that this server stores if it is the first leader of its cluster.
-    pub(crate) const fn new(
-        raft: Raft,
-        gossip: Gossip,
-        health: Health,
-        newcomers: Newcomers,
-        initial: AutopilotConfig,
-    ) -> Self {
-        Self {
-            raft,
-            gossip,
-            health,
-            newcomers,
-            initial,
-        }
-    }
-
     /// Runs until the agent stops.
     pub(crate) async fn run(self, cluster: impl Fn() -> Option<ClusterId>) {
-        let mut status = self.raft.watch_status();
-        while status.wait_for(Status::is_leader).await.is_ok() {
+        let mut view = self.raft_view.clone();
+        while until(&mut view, |view| view.is_leader).await {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead(&cluster).await;
             self.health.forget();
@@ -79,15 +68,12 @@ impl Reconciler {
         let mut ghosts = Ghosts::default();
         let mut enrolment = Enrolment::default();
         let mut members = self.gossip.watch();
-        let mut status = self.raft.watch_status();
+        let mut view = self.raft_view.clone();
         let mut tick = interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             members.borrow_and_update();
-            if !status.status().is_leader() {
-                return;
-            }
-            if let Some(cluster) = cluster() {
+            if let Some(cluster) = cluster().filter(|_| self.raft.status().is_leader()) {
                 self.look(cluster, &mut stability).await;
                 let members = self.gossip.members();
                 ghosts.sweep(&self.raft, &members).await;
@@ -98,7 +84,7 @@ impl Reconciler {
             tokio::select! {
                 _ = tick.tick() => {}
                 changed = members.changed() => if changed.is_err() { return },
-                _ = status.wait_for(|now| !now.is_leader()) => return,
+                _ = until(&mut view, |view| !view.is_leader) => return,
             }
         }
     }
@@ -174,15 +160,30 @@ impl Reconciler {
         let mut servers = servers(members);
         servers.retain(|server| {
             let is_peer = status.peer(server.raft_id).is_some();
-            is_peer || !self.newcomers.is_refused(server.raft_id)
+            is_peer || !(self.tls.dials_tls() && self.fails_tls(server.raft_id))
         });
         servers
+    }
+
+    fn fails_tls(&self, server: RaftId) -> bool {
+        self.peers.table(|table, now| table.fails_tls(server, now))
+    }
+
+    /// Whether a new server may be added. Gossip accepts every agent with its key, but a server
+    /// whose certificate is refused would be useless in raft. A server that is only slow is added.
+    async fn may_add(&self, server: &Server) -> bool {
+        if !self.tls.dials_tls() {
+            return true;
+        }
+        let (to, addr, question) = (server.raft_id, server.addr, Question::Reason);
+        self.peers.probe(vec![Probe { to, addr, question }]).await;
+        !self.fails_tls(to)
     }
 
     async fn perform(&self, duty: &Duty) -> Result<(), MembershipError> {
         match duty {
             Duty::Add(server) => {
-                if !self.newcomers.may_come(server).await {
+                if !self.may_add(server).await {
                     return Ok(());
                 }
                 info!(target: "agent.server.autopilot", id = %server.raft_id, address = %server.addr,
@@ -296,7 +297,6 @@ pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use super::*;
     use crate::http::fake::{member, server};

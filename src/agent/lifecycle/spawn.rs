@@ -1,0 +1,198 @@
+//! Starts the tasks of an agent, each with the modules that it uses.
+
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, watch};
+
+use super::auto_reload;
+use crate::agent::api::coordinate;
+use crate::agent::api::server_port::ServerPort;
+use crate::agent::common::End;
+use crate::agent::common::raft_view::{RaftView, follow};
+use crate::agent::common::tasks::Tasks;
+use crate::agent::join::{self, JoinDriver, Sight, Sources};
+use crate::agent::membership::cluster_id;
+use crate::agent::membership::evidence::Evidence;
+use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member_log, udp_check};
+use crate::agent::peers::Prober;
+use crate::agent::protocol::generations::Lives;
+use crate::agent::route::session_timers;
+use crate::agent::running::register::AgentCatalogue;
+use crate::agent::running::{Parts, register, removal};
+use crate::agent::server::leader::Reconciler;
+use crate::agent::server::leader::health::Health;
+use crate::agent::server::{addresses, metrics, rejoin_age};
+use crate::agent::why::{self, Teller};
+use crate::raft::Raft;
+use crate::rpc::Listener;
+
+/// The tasks of servers and clients.
+pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
+    let (gossip, membership) = (&parts.gossip, &parts.membership);
+    services(parts, tasks);
+    if parts.config.auto_reload_config {
+        tasks.spawn(
+            "auto-reload",
+            auto_reload::watch(Arc::clone(&parts.settings)),
+        );
+    }
+    tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
+    tasks.spawn("member-log", member_log::run(gossip.watch()));
+    tasks.spawn("udp-check", udp_check::run(gossip.clone()));
+    tasks.spawn(
+        "announce",
+        cluster_id::announce(membership.watch(), gossip.clone()),
+    );
+    tasks.spawn("open", conflicts::open(gossip.clone(), evidence.clone()));
+    let end = parts.end.clone();
+    let is_id_configured = parts.config.node_id.is_some();
+    tasks.spawn(
+        "duplicate",
+        duplicate::run(gossip.clone(), evidence.clone(), is_id_configured, end),
+    );
+    if parts.raft.is_none() {
+        let membership = Arc::clone(membership);
+        tasks.spawn("adopt", adopt::run(gossip.clone(), membership, evidence));
+        let warning = lost_cluster::run(
+            gossip.clone(),
+            Arc::clone(&parts.membership),
+            parts.dir.clone(),
+        );
+        tasks.spawn("lost-cluster", warning);
+    }
+}
+
+/// Runs health checks, and keeps the catalogue in line with the services.
+fn services(parts: &Arc<Parts>, tasks: &Tasks) {
+    let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
+    let (services, settings) = (parts.services.clone(), parts.settings.watch());
+    let news = register::tell_news(services, router, gossip, settings, parts.raft_view.clone());
+    tasks.spawn("services-news", news);
+    let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
+    let catalogue = AgentCatalogue::new(
+        router,
+        gossip,
+        parts.settings.watch(),
+        parts.raft_view.clone(),
+    );
+    let services = parts.services.clone();
+    tasks.spawn("services", async move {
+        services.run(Arc::new(catalogue)).await;
+    });
+}
+
+/// The tasks of servers only.
+pub(super) fn server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, lives: Lives) {
+    let (Some(raft), Some(founding), Some(local)) =
+        (&parts.raft, &parts.founding, parts.router.local())
+    else {
+        return;
+    };
+    let (initial, gossip) = (parts.config.autopilot.clone(), parts.gossip.clone());
+    let health = Health::new(Arc::clone(&parts.host), local.report());
+    let duties = Reconciler {
+        raft: raft.clone(),
+        gossip,
+        health,
+        initial,
+        raft_view: parts.raft_view.clone(),
+        peers: Arc::clone(&parts.peers),
+        tls: parts.tls.clone(),
+    };
+    let membership = Arc::clone(&parts.membership);
+    tasks.spawn("reconcile", duties.run(move || membership.cluster()));
+    let sessions = session_timers::run(raft.clone(), parts.raft_view.clone(), local.timers());
+    tasks.spawn("sessions", sessions);
+    tasks.spawn("metrics", metrics::run(raft.clone()));
+    tasks.spawn(
+        "addresses",
+        addresses::run(parts.gossip.watch(), raft.clone(), parts.raft_view.clone()),
+    );
+    tasks.spawn("removed", removal::run(Arc::clone(parts)));
+    let host = Arc::clone(&parts.host);
+    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), host));
+    tasks.spawn("founding", Arc::clone(founding).run());
+    let port = Arc::new(ServerPort {
+        raft: raft.clone(),
+        local: local.clone(),
+        router: Arc::clone(&parts.router),
+        founding: Arc::clone(founding),
+        lives,
+        peers: Arc::clone(&parts.peers),
+        why: parts.why.clone(),
+        tls: parts.tls.clone(),
+    });
+    let stopping = tasks.stopping();
+    tasks.spawn_to_end("rpc", listener.serve(port, stopping.cancelled_owned()));
+}
+
+/// Follows raft's status on a server, and ends the agent if raft fails.
+pub(super) fn raft_view(
+    raft: Option<Raft>,
+    end: mpsc::Sender<End>,
+    tasks: &Tasks,
+) -> watch::Receiver<RaftView> {
+    let (view, seen) = watch::channel(RaftView::default());
+    if let Some(raft) = raft {
+        tasks.spawn("raft-status", async move {
+            let failure = async {
+                let reason = raft.failed().await;
+                let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
+            };
+            tokio::join!(follow(raft.clone(), view), failure);
+        });
+    }
+    seen
+}
+
+/// Fills the table of peers.
+pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
+    match parts.raft.clone() {
+        Some(raft) => tasks.spawn("prober", prober.run_server(raft, parts.membership.watch())),
+        None => tasks.spawn("prober", prober.run_client(parts.registered.clone())),
+    }
+}
+
+/// Finds out why the agent does not serve.
+pub(super) fn why(parts: &Parts, tasks: &Tasks, teller: Teller) {
+    let inputs = why::Inputs {
+        why: parts.why.clone(),
+        gossip: parts.gossip.clone(),
+        raft: parts.raft.clone(),
+        raft_view: parts.raft_view.clone(),
+        membership: Arc::clone(&parts.membership),
+        founding: parts.founding.clone(),
+        peers: Arc::clone(&parts.peers),
+        tls: parts.tls.clone(),
+        registered: parts.registered.clone(),
+        host: Arc::clone(&parts.host),
+        bootstrap_expect: parts.config.bootstrap_expect,
+    };
+    tasks.spawn("why", why::run(inputs, teller));
+}
+
+/// Joins other agents.
+pub(super) fn join(
+    parts: &Parts,
+    tasks: &Tasks,
+    sources: Sources,
+    evidence: watch::Sender<Evidence>,
+    sights: watch::Sender<Vec<Sight>>,
+) {
+    let inputs = join::Inputs {
+        settings: parts.settings.watch(),
+        told: parts.peers.reason(),
+        lookup: parts.lookup.clone(),
+        gossip: parts.gossip.clone(),
+        raft: parts.raft.clone(),
+        raft_view: parts.raft_view.clone(),
+        membership: Arc::clone(&parts.membership),
+        dir: parts.dir.clone(),
+        host: Arc::clone(&parts.host),
+        end: parts.end.clone(),
+    };
+    tasks.spawn(
+        "join",
+        JoinDriver::new(inputs, sources, evidence, sights).run(),
+    );
+}

@@ -1,0 +1,111 @@
+//! The agent's [table of peers](crate::peers), and the one task that probes them.
+
+mod prober;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use rand::RngExt as _;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use crate::agent::common::lock;
+use crate::gossip::Gossip;
+use crate::peers::{Probe, Question, Table};
+use crate::rpc::Pool;
+use crate::state::RemovalEntry;
+use crate::types::{Member, NodeId, RaftId};
+use crate::why::Told;
+pub(crate) use prober::Prober;
+
+/// How many batches of probes may wait, and how many may run. Further callers wait.
+const BATCHES_MAX: usize = 256;
+
+/// The reason that a server gave to this client, or why none did; `None` before the first probe.
+pub(crate) type ServerReason = Option<Result<Told, String>>;
+
+/// Probes to send together, and the signal that their results are in the table.
+type Batch = (Vec<Probe>, oneshot::Sender<()>);
+
+/// The table, and the member list that its rows were made from.
+type Synced = (Table, Arc<[Member]>);
+
+/// Shared access to the table of peers.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    table: Mutex<Synced>,
+    gossip: Gossip,
+    own: NodeId,
+    started: Instant,
+    batches: mpsc::Sender<Batch>,
+    reason: watch::Sender<ServerReason>,
+    removal: watch::Sender<Option<RemovalEntry>>,
+}
+
+impl Peers {
+    /// An empty table, and the task that fills it.
+    pub(crate) fn new(gossip: Gossip, pool: Pool) -> (Arc<Self>, Prober) {
+        let (batches, asked) = mpsc::channel(BATCHES_MAX);
+        let peers = Arc::new(Self {
+            table: Mutex::default(),
+            own: gossip.own().node_id,
+            gossip,
+            started: Instant::now(),
+            batches,
+            reason: watch::Sender::new(None),
+            removal: watch::Sender::new(None),
+        });
+        (Arc::clone(&peers), Prober::new(peers, pool, asked))
+    }
+
+    /// The time on the table's clock.
+    pub(crate) fn now(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Calls `work` with the table and the time. The rows are updated first, so the table never
+    /// lags behind the member list.
+    pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
+        let (table, known) = &mut *lock(&self.table);
+        let (members, now) = (self.gossip.members(), self.now());
+        if !Arc::ptr_eq(known, &members) {
+            table.set_members(&members, self.own, now, |n| rand::rng().random_range(0..=n));
+            *known = members;
+        }
+        work(table, now)
+    }
+
+    /// Has these probes sent at once. Returns when their results are in the table, or the agent
+    /// stops.
+    pub(crate) async fn probe(&self, probes: Vec<Probe>) {
+        let (done, finished) = oneshot::channel();
+        if self.batches.send((probes, done)).await.is_ok() {
+            let _finished_or_stopping = finished.await;
+        }
+    }
+
+    /// Whether a server has answered since this time, or answers now. It gets two probes, so that a
+    /// busy server does not count as silent.
+    pub(crate) async fn answers(&self, to: RaftId, addr: SocketAddr, since: Duration) -> bool {
+        let has_answered = || self.table(|table, _| table.has_answered(to, since));
+        let question = Question::Reason;
+        for _ in 0..2 {
+            if !has_answered() {
+                self.probe(vec![Probe { to, addr, question }]).await;
+            }
+        }
+        has_answered()
+    }
+
+    /// On a client, the reason that the servers give.
+    pub(crate) fn reason(&self) -> watch::Receiver<ServerReason> {
+        self.reason.subscribe()
+    }
+
+    /// Returns once another server reports that an operator has removed this one.
+    pub(crate) async fn removed(&self) -> Option<RemovalEntry> {
+        let mut removal = self.removal.subscribe();
+        removal.wait_for(Option::is_some).await.ok()?.clone()
+    }
+}

@@ -1,0 +1,231 @@
+//! The task that sends all probes: the regular rounds, and those that other tasks ask for.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tracing::{info, warn};
+
+use super::{BATCHES_MAX, Batch, Peers};
+use crate::agent::common::{chain, publish};
+use crate::agent::protocol::call::{self, CallError};
+use crate::bootstrap::Message;
+use crate::http::{NodeError, RaftPeer};
+use crate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS};
+use crate::raft::{Raft, Status};
+use crate::rpc::{HelloError, Pool, RpcError};
+use crate::types::{ClusterId, RaftId};
+
+/// How long a server may take to answer. Chosen: a hundred round trips within a datacenter, and a
+/// busy disk.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// Time between the rounds of a server. The rules of the table assume it.
+const SERVER_EVERY: Duration = Duration::from_secs(1);
+/// Pause of a client while the cluster serves. Chosen: a client must show a lost leader within
+/// seconds, and a hundred clients must not burden a server.
+const CLIENT_EVERY: Duration = Duration::from_secs(2);
+/// Pause of a client while the cluster does not serve.
+const CLIENT_RETRY: Duration = Duration::from_millis(250);
+/// How many servers a client probes if the first is silent or has no leader. Chosen: if two of five
+/// servers are down, at least one of three answers.
+const CLIENT_TRIES: usize = 3;
+/// A client probes and ranks all servers after this time and a random half of it, as in Consul.
+const RANK_EVERY: Duration = Duration::from_mins(2);
+/// After servers were added or removed, it does so at a random moment within this time. Chosen: a
+/// new server soon gets its share of clients, but not all at once.
+const RANK_WITHIN: Duration = Duration::from_secs(5);
+
+/// The probing task before it runs.
+#[derive(Debug)]
+pub(crate) struct Prober {
+    peers: Arc<Peers>,
+    pool: Pool,
+    batches: mpsc::Receiver<Batch>,
+}
+
+impl Prober {
+    pub(super) const fn new(peers: Arc<Peers>, pool: Pool, batches: mpsc::Receiver<Batch>) -> Self {
+        Self {
+            peers,
+            pool,
+            batches,
+        }
+    }
+
+    /// Runs on a server until the agent stops.
+    pub(crate) async fn run_server(self, raft: Raft, cluster: watch::Receiver<Option<ClusterId>>) {
+        let peers = Arc::clone(&self.peers);
+        tokio::join!(server_rounds(&peers, raft, cluster), self.send_batches());
+    }
+
+    /// Runs on a client until the agent stops.
+    pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
+        let peers = Arc::clone(&self.peers);
+        tokio::join!(client_rounds(&peers, registered), self.send_batches());
+    }
+
+    /// Sends the probes that are asked for, and records their results.
+    pub(crate) async fn send_batches(mut self) {
+        let (peers, pool) = (&*self.peers, &self.pool);
+        let batches = stream::poll_fn(|context| self.batches.poll_recv(context));
+        let sending = batches.for_each_concurrent(BATCHES_MAX, |(probes, done)| async move {
+            join_all(probes.into_iter().map(|probe| send(peers, pool, probe))).await;
+            let _caller_may_be_gone = done.send(());
+        });
+        sending.await;
+    }
+}
+
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+async fn server_rounds(peers: &Peers, raft: Raft, cluster: watch::Receiver<Option<ClusterId>>) {
+    let mut tick = interval(SERVER_EVERY);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        let (status, cluster) = (raft.status(), *cluster.borrow());
+        match peers.table(|table, _| table.round(status.id, cluster, position(&status))) {
+            Round::Probe(probes) => peers.probe(probes).await,
+            Round::HandOver => hand_over(&raft, &status).await,
+        }
+    }
+}
+
+fn position(status: &Status) -> Position {
+    match status.peer(status.id).and(status.leader.as_ref()) {
+        None => Position::Leaderless,
+        Some(_) if status.is_leader() => {
+            let others = status.voters().filter(|voter| voter.id != status.id);
+            let answers = others.filter_map(|voter| voter.last_answer);
+            Position::Leader {
+                voters: status.voters().count(),
+                answering: answers.filter(|ago| *ago <= TIMEOUT).count(),
+            }
+        }
+        Some((id, peer)) => Position::Follower(Leader {
+            name: peer.name.clone(),
+            addr: peer.rpc_addr,
+            id: *id,
+        }),
+    }
+}
+
+async fn hand_over(raft: &Raft, status: &Status) {
+    let addr = status
+        .peer(status.id)
+        .map(|own| own.peer.rpc_addr.to_string());
+    warn!(target: "agent.server", addr, seconds = UNPROBED_ROUNDS,
+        "handing leadership over: no other server can connect to this server's port; open it for \
+         them, or correct `advertise_addr`");
+    match raft.transfer_leader(None).await {
+        Ok(()) => info!(target: "agent.server", "leadership handed over"),
+        Err(error) => warn!(target: "agent.server", %error, "cannot hand leadership over"),
+    }
+}
+
+async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
+    let mut members = peers.gossip.watch();
+    let (mut known, mut rank_at) = (BTreeSet::new(), Instant::now());
+    loop {
+        let servers: Vec<Probe> = peers.table(|table, _| table.servers().collect());
+        let is_ready = ask_reason(peers, &servers).await;
+        let now = Instant::now();
+        let addresses: BTreeSet<_> = servers.iter().map(|server| server.addr).collect();
+        if addresses != known {
+            known = addresses;
+            rank_at = rank_at.min(now + RANK_WITHIN.mul_f64(rand::random()));
+        }
+        if now >= rank_at && !known.is_empty() {
+            peers.probe(servers).await;
+            peers.table(|table, _| table.rank(rand::random));
+            rank_at = now + RANK_EVERY + RANK_EVERY.mul_f64(rand::random()) / 2;
+        }
+        let pause = if is_ready { CLIENT_EVERY } else { CLIENT_RETRY };
+        tokio::select! {
+            () = sleep_until(now + pause), if !known.is_empty() => {}
+            Ok(()) = members.changed(), if known.is_empty() => {}
+            // This node has entered the catalogue, so there is a leader now.
+            Ok(()) = registered.changed() => {}
+            else => return,
+        }
+    }
+}
+
+/// Probes the client's server, and a few others if it is silent or has no leader. Publishes the
+/// best result, and returns whether the cluster serves.
+async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {
+    let turn = servers.get(..CLIENT_TRIES).unwrap_or(servers);
+    let Some((first, others)) = turn.split_first() else {
+        return false;
+    };
+    peers.probe(vec![*first]).await;
+    let mut best = peers.table(|table, _| table.choose(&[*first]));
+    if !matches!(&best, Some(Ok(told)) if !told.is_leaderless()) {
+        peers.probe(others.to_vec()).await;
+        best = peers.table(|table, _| table.choose(turn));
+    }
+    let is_ready = matches!(&best, Some(Ok(told)) if told.is_ready());
+    publish(&peers.reason, best);
+    is_ready
+}
+
+async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
+    let sent = peers.now();
+    let result = ask(peers, pool, probe).await.map_err(|error| Failure {
+        error: chain(&error),
+        is_tls: matches!(
+            error,
+            CallError::Rpc(RpcError::Hello {
+                source: HelloError::Tls(_),
+                ..
+            })
+        ),
+    });
+    peers.table(|table, now| table.record(probe, result, sent, now));
+}
+
+/// Sends a question as a request that every release answers.
+async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallError> {
+    let Probe { to, addr, question } = probe;
+    Ok(match question {
+        Question::Reason => Answer::Reason(call::why().send(pool, addr, TIMEOUT).await?),
+        Question::Standing => {
+            let answer = call::bootstrap(Message::Ask)
+                .send(pool, addr, TIMEOUT)
+                .await?;
+            if answer.from != to {
+                return Err(NodeError::Failed(format!("another server answers at {addr}")).into());
+            }
+            Answer::Standing(answer.standing)
+        }
+        Question::Ping => {
+            call::leader().send(pool, addr, TIMEOUT).await?;
+            Answer::Alive
+        }
+        Question::LeaderOf(own) => {
+            let asked = call::raft_configuration(true).send(pool, addr, TIMEOUT);
+            Answer::Leader(leader_of(own, &asked.await?.peers))
+        }
+        Question::Removal(own) => {
+            let entry = call::removal(own).send(pool, addr, TIMEOUT).await?;
+            if entry.as_ref().is_some_and(|it| it.removal.raft_id == own) {
+                peers.removal.send_replace(entry);
+            }
+            Answer::Alive
+        }
+    })
+}
+
+/// The leader in a configuration that includes this server; `None` if it is this server.
+fn leader_of(own: RaftId, peers: &[RaftPeer]) -> Option<Leader> {
+    let is_in = peers.iter().any(|peer| peer.raft_id == own);
+    let leader = peers.iter().find(|peer| peer.is_leader)?;
+    (is_in && leader.raft_id != own).then(|| Leader {
+        name: leader.name.clone(),
+        addr: leader.address,
+        id: leader.raft_id,
+    })
+}

@@ -1,0 +1,75 @@
+//! Reasons that follow from the table of peers.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use crate::agent::peers::Peers;
+use crate::gossip::Gossip;
+use crate::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
+use crate::types::{MemberStatus, Reason};
+use crate::why::{Said, ServerWord};
+
+/// Other servers have a leader, and it cannot connect to this server's port.
+pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Said {
+    let told: Vec<String> = leaders
+        .iter()
+        .map(|leader| format!("{} at {}", leader.name, leader.addr))
+        .collect();
+    let names = leaders.iter().map(|leader| leader.name.clone());
+    Said {
+        reason: Reason::PortUnreached,
+        line: format!(
+            "other servers have the leader {}, but nothing from it has reached this server's port \
+             {own} for {} s; open that port for it, or correct `advertise_addr`",
+            told.join(" or "),
+            UNCALLED_AFTER.as_secs()
+        ),
+        missing: names.collect(),
+    }
+}
+
+/// This server hears the leader, but cannot connect to the leader's port.
+pub(super) fn leader_unreached(leader: &Leader) -> Said {
+    let Leader { name, addr, .. } = leader;
+    Said {
+        reason: Reason::PortUnreached,
+        line: format!(
+            "the leader {name} is heard, but its server port {addr} has not answered for {} s, \
+             so requests through this server fail; open that port for this server, or correct \
+             `advertise_addr` of {name}",
+            LEADER_SILENT_AFTER.as_secs()
+        ),
+        missing: vec![name.clone()],
+    }
+}
+
+/// The current reason of every server. `own` is this agent's, if it is a server.
+pub(crate) async fn of_servers(
+    peers: &Peers,
+    gossip: &Gossip,
+    own: Option<Said>,
+) -> Vec<ServerWord> {
+    let (members, own_id) = (gossip.members(), gossip.own().node_id);
+    peers
+        .probe(peers.table(|table, _| table.servers().collect()))
+        .await;
+    let reasons = members.iter().filter_map(|member| {
+        let server = member.says.server()?;
+        let said = match own.clone().filter(|_| member.says.node_id == own_id) {
+            Some(own) => Ok(own),
+            None if member.status == MemberStatus::Alive => {
+                peers.table(|table, _| table.reason(server.raft_id))
+            }
+            None => Err(format!("not asked: gossip says {}", member.status.as_str())),
+        };
+        Some(ServerWord {
+            name: member.says.name.to_string(),
+            node_id: member.says.node_id,
+            address: server.rpc_addr,
+            said,
+        })
+    });
+    let mut reasons: Vec<ServerWord> = reasons.collect();
+    reasons.sort_by(|a, b| a.name.cmp(&b.name));
+    reasons
+}
