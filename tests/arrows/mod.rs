@@ -1,7 +1,7 @@
-//! The tree keeps its promises: a room knows lower rooms only, and pure rooms stay pure.
+//! The tree keeps its promises: a module knows lower modules only, and pure modules stay pure.
 //!
 //! Reads the sources as text, without comments and string literals. The levels are those of the
-//! architecture page (`src/docs/`). A room that is not in the table fails the test, so that a new
+//! architecture page (`src/docs/`). A module that is not in the table fails the test, so that a new
 //! one gets its level by decision.
 
 // Tells clippy that the helpers below are tests too; without it they could not `unwrap`.
@@ -13,11 +13,14 @@ use std::path::{Path, PathBuf};
 
 use scan::{bare, names};
 
+mod agent;
+mod citations;
 mod scan;
 
-/// Rooms of the agent with their levels.
-const ROOMS: &[(&str, u8)] = &[
+/// Modules of the agent with their levels.
+const MODULES: &[(&str, u8)] = &[
     ("docs", 0),
+    ("formats", 0),
     ("host", 0),
     ("types", 0),
     ("autopilot", 1),
@@ -42,8 +45,8 @@ const ROOMS: &[(&str, u8)] = &[
     ("main", 6),
 ];
 
-/// Rooms of the providers crate with their levels; any other is a provider.
-const PROVIDER_ROOMS: &[(&str, u8)] = &[
+/// Modules of the providers crate with their levels; any other is a provider.
+const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("answer", 2),
     ("error", 1),
     ("point", 2),
@@ -80,7 +83,7 @@ const PROVIDER_ROOMS: &[(&str, u8)] = &[
 /// The level of one provider; above the runner of lookups, through which a provider is tested.
 const PROVIDER: u8 = 9;
 
-/// Rooms that hold decisions.
+/// Modules that hold decisions.
 const PURE: &[&str] = &[
     "autopilot",
     "bootstrap",
@@ -93,7 +96,7 @@ const PURE: &[&str] = &[
     "why",
 ];
 
-/// What a pure room never names, as the beginning of a path or as a word in one.
+/// What a pure module never names, as the beginning of a path or as a word in one.
 const IMPURE: &[&str] = &[
     "tokio",
     "rand",
@@ -109,44 +112,44 @@ const IMPURE: &[&str] = &[
     "std::thread",
 ];
 
-/// The only rooms that know the providers crate.
+/// The only modules that know the providers crate.
 const KNOW_PROVIDERS: &[&str] = &["agent", "cli", "config"];
 
 /// One source file.
 struct Source {
     path: PathBuf,
-    /// Where it is below the room's folder: names of folders and files, without `.rs`.
+    /// Where it is below the module's folder: names of folders and files, without `.rs`.
     parts: Vec<String>,
-    room: String,
+    module: String,
     code: String,
 }
 
 #[test]
-fn a_room_imports_from_lower_rooms_only() {
-    let level = |room: &str| level_in(ROOMS, room);
+fn a_module_imports_from_lower_modules_only() {
+    let level = |module: &str| level_in(MODULES, module);
     let wrong = judge(&sources("src"), level);
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
 #[test]
-fn a_room_of_the_providers_imports_from_lower_rooms_only() {
-    let level = |room: &str| level_in(PROVIDER_ROOMS, room).or(Some(PROVIDER));
+fn a_module_of_the_providers_imports_from_lower_modules_only() {
+    let level = |module: &str| level_in(PROVIDER_MODULES, module).or(Some(PROVIDER));
     let wrong = judge(&sources("providers"), level);
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
 #[test]
-fn a_pure_room_has_no_clock_no_chance_no_io_and_no_log() {
+fn a_pure_module_has_no_clock_no_chance_no_io_and_no_log() {
     let all = sources("src");
-    for room in PURE.iter().filter(|room| **room != "docs") {
+    for module in PURE.iter().filter(|module| **module != "docs") {
         assert!(
-            all.iter().any(|source| source.room == *room),
-            "no room {room}"
+            all.iter().any(|source| source.module == *module),
+            "no module {module}"
         );
     }
     let wrong: Vec<String> = all
         .iter()
-        .filter(|source| PURE.contains(&source.room.as_str()))
+        .filter(|source| PURE.contains(&source.module.as_str()))
         .flat_map(|source| {
             let found = IMPURE.iter().filter(|word| names(&source.code, word));
             found.map(|word| format!("{} names {word}", source.path.display()))
@@ -159,29 +162,35 @@ fn a_pure_room_has_no_clock_no_chance_no_io_and_no_log() {
 fn only_the_shell_knows_the_providers() {
     let wrong: Vec<String> = sources("src")
         .iter()
-        .filter(|source| !KNOW_PROVIDERS.contains(&source.room.as_str()))
+        .filter(|source| !KNOW_PROVIDERS.contains(&source.module.as_str()))
         .filter(|source| names(&source.code, "quorate_providers"))
         .map(|source| source.path.display().to_string())
         .collect();
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
-/// Every import that breaks the rule, and every room without a level.
+/// Every import that breaks the rule, and every module without a level.
 fn judge(sources: &[Source], level: impl Fn(&str) -> Option<u8>) -> Vec<String> {
-    let rooms: BTreeSet<&str> = sources.iter().map(|source| source.room.as_str()).collect();
+    let modules: BTreeSet<&str> = sources
+        .iter()
+        .map(|source| source.module.as_str())
+        .collect();
     let mut wrong = Vec::new();
     for source in sources {
-        let Some(own) = level(&source.room) else {
-            wrong.push(format!("{}: the room has no level", source.path.display()));
+        let Some(own) = level(&source.module) else {
+            wrong.push(format!(
+                "{}: the module has no level",
+                source.path.display()
+            ));
             continue;
         };
         for other in scan::imports(&source.code, |word| is_submodule(sources, source, word)) {
             let is_lower = level(&other).is_some_and(|level| level < own);
-            if rooms.contains(other.as_str()) && other != source.room && !is_lower {
+            if modules.contains(other.as_str()) && other != source.module && !is_lower {
                 wrong.push(format!(
                     "{}: {} must not know {other}",
                     source.path.display(),
-                    source.room
+                    source.module
                 ));
             }
         }
@@ -189,21 +198,21 @@ fn judge(sources: &[Source], level: impl Fn(&str) -> Option<u8>) -> Vec<String> 
     wrong
 }
 
-/// Says whether `super::word` in a file can mean a part of its own room.
+/// Says whether `super::word` in a file can mean a part of its own module.
 fn is_submodule(sources: &[Source], of: &Source, word: &str) -> bool {
     names(&of.code, &format!("mod {word}"))
         || sources
             .iter()
-            .filter(|source| source.room == of.room)
+            .filter(|source| source.module == of.module)
             .any(|source| source.parts.iter().any(|part| part == word))
 }
 
-fn level_in(table: &[(&str, u8)], room: &str) -> Option<u8> {
-    let row = table.iter().find(|(name, _level)| *name == room);
+fn level_in(table: &[(&str, u8)], module: &str) -> Option<u8> {
+    let row = table.iter().find(|(name, _level)| *name == module);
     row.map(|(_name, level)| *level)
 }
 
-/// Every source file below a folder of the repository, with the room it is in.
+/// Every source file below a folder of the repository, with the module it is in.
 fn sources(folder: &str) -> Vec<Source> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut found = Vec::new();
@@ -211,14 +220,16 @@ fn sources(folder: &str) -> Vec<Source> {
         let below = path.strip_prefix(&folder).unwrap();
         let text = below.to_str().unwrap().trim_end_matches(".rs");
         let mut parts = text.split('/').map(str::to_owned);
-        let room = parts.next().unwrap();
-        // The crate's own map names every room.
-        if below != Path::new("lib.rs") {
+        let module = parts.next().unwrap();
+        // The crate's own map names every module.
+        if below != Path::new("lib.rs")
+            && path.extension().is_some_and(|extension| extension == "rs")
+        {
             let code = bare(&fs::read_to_string(path).unwrap());
             found.push(Source {
                 path: path.to_owned(),
                 parts: parts.collect(),
-                room,
+                module,
                 code,
             });
         }
@@ -235,9 +246,12 @@ fn sources(folder: &str) -> Vec<Source> {
 fn walk(dir: &Path, visit: &mut impl FnMut(&Path)) {
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
+        if path.ends_with("target") {
+            continue;
+        }
         if path.is_dir() {
             walk(&path, visit);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        } else {
             visit(&path);
         }
     }
@@ -247,21 +261,21 @@ fn walk(dir: &Path, visit: &mut impl FnMut(&Path)) {
 mod scanner {
     use super::*;
 
-    fn source(room: &str, parts: &[&str], text: &str) -> Source {
+    fn source(module: &str, parts: &[&str], text: &str) -> Source {
         Source {
-            path: PathBuf::from(room),
+            path: PathBuf::from(module),
             parts: parts.iter().map(|part| (*part).to_owned()).collect(),
-            room: room.to_owned(),
+            module: module.to_owned(),
             code: bare(text),
         }
     }
 
-    fn wrong(room: &str, text: &str) -> bool {
+    fn wrong(module: &str, text: &str) -> bool {
         let others =
-            ["types", "join", "raft", "rpc", "agent"].map(|room| source(room, &["mod"], ""));
+            ["types", "join", "raft", "rpc", "agent"].map(|module| source(module, &["mod"], ""));
         let mut all: Vec<Source> = others.into_iter().collect();
-        all.push(source(room, &["deep", "agent"], text));
-        !judge(&all, |room| level_in(ROOMS, room)).is_empty()
+        all.push(source(module, &["deep", "agent"], text));
+        !judge(&all, |module| level_in(MODULES, module)).is_empty()
     }
 
     #[test]
@@ -281,7 +295,7 @@ mod scanner {
     }
 
     #[test]
-    fn what_is_no_import_of_a_higher_room_is_let_pass() {
+    fn what_is_no_import_of_a_higher_module_is_let_pass() {
         for text in [
             "use crate::types::NodeId; use crate::join;",
             "use crate::raft::Peer;",
@@ -297,7 +311,7 @@ mod scanner {
     }
 
     #[test]
-    fn a_room_without_a_level_is_told() {
+    fn a_module_without_a_level_is_told() {
         assert!(wrong("attic", ""));
     }
 

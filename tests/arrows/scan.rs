@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 /// What follows `crate::` anywhere, and what follows `super::` unless it is a submodule of the
-/// room: then the path leads to a sibling of the room, which should be reached by `crate::`.
+/// module: then the path leads to a sibling of the module, which should be reached by `crate::`.
 pub(super) fn imports(code: &str, is_submodule: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for (at, path) in code.match_indices("crate::") {
@@ -19,7 +19,7 @@ pub(super) fn imports(code: &str, is_submodule: impl Fn(&str) -> bool) -> BTreeS
 }
 
 /// First words of a path, or of each path in a group: `a::b` gives a, `{a::b, c::{d, e}}` a and c.
-fn heads(path: &str) -> Vec<String> {
+pub(super) fn heads(path: &str) -> Vec<String> {
     let Some(group) = path.trim_start().strip_prefix('{') else {
         return vec![word(path)];
     };
