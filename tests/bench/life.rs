@@ -25,7 +25,7 @@ mod support;
 mod waits;
 
 use std::panic::{AssertUnwindSafe, resume_unwind};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -39,12 +39,40 @@ const CLIENTS: u8 = 50;
 const FIRST: u8 = 11;
 /// One of so many agents is paused.
 const PAUSED_OF: usize = 3;
+/// How long the idle agents are measured. One tick of the CPU clock is then 0.17 ms/s.
+const IDLE: Duration = Duration::from_mins(1);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let wish = Wish::of_command_line(3);
-    let mut rows = [
+    let mut rows = empty_rows();
+    let mut programs = vec![("Quorate", OURS, None)];
+    let beside = wish.beside.as_deref();
+    programs.extend(beside.map(|program| ("beside", program, wish.with.as_deref())));
+    println!("before: {}", rows::load());
+    for _ in 0..wish.runs {
+        for (at, (_, program, flag)) in programs.iter().enumerate() {
+            let mut life = Life::new(program, *flag);
+            let mut row = rows.iter_mut();
+            let living = life.live(|value| row.next().unwrap().add(at, value));
+            let lived = AssertUnwindSafe(living).catch_unwind().await;
+            // The other program may never reach the expected state. Its results until then are
+            // used, and the text of the panic says what it did not reach.
+            if let (Err(panic), 0) = (lived, at) {
+                resume_unwind(panic);
+            }
+        }
+    }
+    let names: Vec<&str> = programs.iter().map(|(name, ..)| *name).collect();
+    rows::print(&rows, &names);
+}
+
+/// The rows, in the order in which they are measured.
+fn empty_rows() -> Vec<Row> {
+    vec![
         Row::new("a client started, to its name in the catalogue", "s", 0.15),
+        Row::new("CPU of the busiest of three idle servers", "ms/s", 4.0),
+        Row::new("CPU of an idle client", "ms/s", 1.0),
         Row::new(
             "50 clients started at once, to all in the catalogue",
             "s",
@@ -78,26 +106,23 @@ async fn main() {
             "s",
             1.5,
         ),
-    ];
-    let mut programs = vec![("Quorate", OURS, None)];
-    let beside = wish.beside.as_deref();
-    programs.extend(beside.map(|program| ("beside", program, wish.with.as_deref())));
-    println!("before: {}", rows::load());
-    for _ in 0..wish.runs {
-        for (at, (_, program, flag)) in programs.iter().enumerate() {
-            let mut life = Life::new(program, *flag);
-            let mut row = rows.iter_mut();
-            let living = life.live(|value| row.next().unwrap().add(at, value));
-            let lived = AssertUnwindSafe(living).catch_unwind().await;
-            // The other program may never reach the expected state. Its results until then are
-            // used, and the text of the panic says what it did not reach.
-            if let (Err(panic), 0) = (lived, at) {
-                resume_unwind(panic);
-            }
-        }
-    }
-    let names: Vec<&str> = programs.iter().map(|(name, ..)| *name).collect();
-    rows::print(&rows, &names);
+    ]
+}
+
+/// The CPU time of all threads of an agent so far.
+fn cpu_time(agent: &Agent) -> Duration {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", agent.pid())).unwrap();
+    // After the program's name, the 12th and 13th fields are user and system time in ticks of 10 ms.
+    let times = stat
+        .rsplit(") ")
+        .next()
+        .unwrap()
+        .split(' ')
+        .skip(11)
+        .take(2);
+    times
+        .map(|ticks| Duration::from_millis(10) * ticks.parse::<u32>().unwrap())
+        .sum()
 }
 
 /// One cluster, from its start to its end.
@@ -125,6 +150,9 @@ impl Life {
     async fn live(&mut self, mut tell: impl FnMut(f64)) {
         write_through(&self.servers, Instant::now()).await;
         tell(self.start([FIRST - 1]).await);
+        let (server, client) = self.idle().await;
+        tell(server);
+        tell(client);
         let at_once = Instant::now();
         tell(self.start(FIRST..FIRST + CLIENTS).await);
         tell(self.all_alive(at_once).await);
@@ -153,6 +181,21 @@ impl Life {
             nodes.is_some_and(|(_, body)| body.matches("\"Node\":").count() == all)
         })
         .await
+    }
+
+    /// Milliseconds of CPU per second without requests: of the busiest server, and of the client.
+    async fn idle(&self) -> (f64, f64) {
+        let before: Vec<Duration> = self.agents().map(cpu_time).collect();
+        tokio::time::sleep(IDLE).await;
+        let used = self
+            .agents()
+            .zip(before)
+            .map(|(agent, before)| cpu_time(agent).saturating_sub(before));
+        let mut rates: Vec<f64> = used
+            .map(|used| used.div_duration_f64(IDLE) * 1000.0)
+            .collect();
+        let client = rates.pop().unwrap();
+        (rates.into_iter().fold(0.0, f64::max), client)
     }
 
     fn agents(&self) -> impl Iterator<Item = &Agent> {

@@ -104,9 +104,14 @@ impl Agent {
         soft.parse().unwrap()
     }
 
+    /// The id of the process.
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id().unwrap()
+    }
+
     /// Whether the process is stopped, as by SIGSTOP.
     pub(crate) fn is_stopped(&self) -> bool {
-        let path = format!("/proc/{}/stat", self.child.id().unwrap());
+        let path = format!("/proc/{}/stat", self.pid());
         let stat = std::fs::read_to_string(path).unwrap();
         stat.rsplit(") ").next().unwrap().starts_with('T')
     }
