@@ -10,6 +10,8 @@ pub mod datadir;
 pub mod definition;
 pub mod dns;
 pub mod docs;
+#[cfg(test)]
+mod formats;
 pub mod gossip;
 pub mod host;
 pub mod http;

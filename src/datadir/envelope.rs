@@ -66,3 +66,14 @@ fn sum(format: u8, value: &[u8]) -> Digest {
     context.update(value);
     context.finish()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_records_are_pinned() {
+        crate::formats::pin_as("record", |it: u64| wrap(Path::new("x"), &it).unwrap());
+        crate::formats::pin::<Vec<crate::datadir::Home>>("record-peers");
+    }
+}

@@ -159,3 +159,22 @@ pub(super) async fn receive(
 fn ended(error: io::Error) -> HelloError {
     Fault::of_io(&error).map_or_else(|| HelloError::Ended(error.kind()), HelloError::Tls)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_the_hello_are_pinned() {
+        crate::formats::pin_as("rpc-hello", |party: Party| {
+            let cluster = tokio::sync::watch::channel(party.cluster).1;
+            let own = Identity::new(party.node_id, party.name, party.datacenter, cluster)
+                .in_life(party.generation);
+            let mut bytes = Vec::new();
+            futures_util::FutureExt::now_or_never(send(&mut bytes, &own))
+                .unwrap()
+                .unwrap();
+            bytes
+        });
+    }
+}

@@ -238,3 +238,18 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, Wir
         why: error.to_string(),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_requests_and_responses_are_pinned() {
+        crate::formats::pin::<Envelope>("server-request");
+        crate::formats::pin::<Response>("server-response");
+        crate::formats::pin::<Command>("command");
+        crate::formats::pin::<crate::types::Health>("health");
+        crate::formats::pin::<SocketAddr>("socket-address");
+        crate::formats::pin::<std::net::IpAddr>("ip-address");
+    }
+}

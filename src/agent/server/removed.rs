@@ -110,4 +110,9 @@ mod tests {
         dir.store(RECORD, &verdict()).unwrap();
         assert!(check(&dir, RaftId::new(2)).is_ok());
     }
+
+    #[test]
+    fn the_bytes_of_the_record_are_pinned() {
+        crate::formats::pin::<Verdict>("record-removed");
+    }
 }

@@ -133,3 +133,21 @@ impl Decode for StoredPayload {
         Ok(Self(payload))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_the_log_are_pinned() {
+        fn bytes(value: &impl Encode) -> Vec<u8> {
+            let mut bytes = Vec::new();
+            value.encode(&mut bytes).unwrap();
+            bytes
+        }
+        crate::formats::pin_as("log-id", |it| bytes(&StoredLogId(it)));
+        crate::formats::pin_as("log-owner", |it| bytes(&Owner(it)));
+        crate::formats::pin_as("log-vote", |it| bytes(&StoredVote(it)));
+        crate::formats::pin_as("log-entry", |it| bytes(&StoredPayload(it)));
+    }
+}

@@ -156,4 +156,11 @@ mod tests {
         assert!(error.to_string().contains("removed"), "{error}");
         assert_eq!(Mark::read(dir.path()).unwrap(), None);
     }
+
+    #[test]
+    fn the_bytes_of_the_mark_are_pinned() {
+        crate::formats::pin_as("log-mark", |(bytes, last)| {
+            encode(Point { bytes, last }).to_vec()
+        });
+    }
 }

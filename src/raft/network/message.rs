@@ -142,4 +142,10 @@ mod tests {
             drop(unpack::<Reply>(&bytes));
         }
     }
+
+    #[test]
+    fn the_bytes_of_raft_messages_are_pinned() {
+        crate::formats::pin_as("raft-request", |it: Envelope| pack(&it).unwrap().to_vec());
+        crate::formats::pin_as("raft-reply", |it: Reply| pack(&it).unwrap().to_vec());
+    }
 }

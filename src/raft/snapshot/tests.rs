@@ -145,3 +145,11 @@ fn what_an_interrupted_writing_left_is_neither_read_nor_kept() {
     assert_eq!(index_of(&store), None);
     assert!(!left.exists());
 }
+
+#[test]
+fn the_bytes_of_snapshots_are_pinned() {
+    crate::formats::pin_as("snapshot", |(meta, state)| encode(&meta, &state).unwrap());
+    crate::formats::pin::<crate::state::Removals>("snapshot-removals");
+    crate::formats::pin::<crate::state::Autopilot>("snapshot-autopilot");
+    crate::formats::pin::<crate::state::Tables>("snapshot-tables");
+}

@@ -257,3 +257,15 @@ impl Recovery {
 pub(super) fn record_of(path: &Path) -> PathBuf {
     path.join(format!("{RECORD}.record"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_the_records_of_a_recovery_are_pinned() {
+        crate::formats::pin::<Intent>("record-recovery");
+        crate::formats::pin::<Ledger>("record-founding");
+        crate::formats::pin::<ClusterId>("record-cluster");
+    }
+}

@@ -1,0 +1,48 @@
+//! Test support: pins the bytes of the formats that go over a wire or onto a disk.
+//!
+//! postcard writes no names, so a moved field or variant silently changes the meaning of stored
+//! data and of messages between versions. The files in `tests/formats` hold the bytes of one sample
+//! for every variant. `UPDATE=1 cargo test --lib pinned` adds the samples of new variants, but never
+//! changes a line. Values are derived from field names, so after a mere renaming delete the
+//! affected lines by hand.
+
+mod sampler;
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::{env, fs};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub(crate) use sampler::samples;
+
+/// Pins the postcard form of a type.
+pub(crate) fn pin<T: Serialize + DeserializeOwned>(name: &str) {
+    pin_as(name, |value: T| postcard::to_allocvec(&value).unwrap());
+}
+
+/// Pins what `encode` makes of the samples of a type.
+pub(crate) fn pin_as<T: DeserializeOwned>(name: &str, encode: impl Fn(T) -> Vec<u8>) {
+    let mut now = String::new();
+    for (label, value) in samples() {
+        write!(now, "{label} ").unwrap();
+        for byte in encode(value) {
+            write!(now, "{byte:02x}").unwrap();
+        }
+        now.push('\n');
+    }
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}.txt"));
+    let pinned = fs::read_to_string(&path).unwrap_or_default();
+    let changed = pinned
+        .lines()
+        .find(|old| now.lines().all(|new| new != *old));
+    assert_eq!(changed, None, "{name} is no longer compatible");
+    if env::var_os("UPDATE").is_some() {
+        return fs::write(path, now).unwrap();
+    }
+    assert!(
+        now == pinned,
+        "{name} has new variants: run `UPDATE=1 cargo test --lib pinned`"
+    );
+}
