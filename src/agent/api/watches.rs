@@ -45,6 +45,7 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
 }
 
 /// Runs one watch for ever.
+#[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 async fn follow(api: Api, watch: WatchDefinition) {
     let Ok(question) = watch.watched.question() else {
         return;

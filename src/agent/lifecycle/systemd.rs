@@ -100,6 +100,7 @@ impl Manager {
         }
     }
 
+    #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
     async fn feed(&self, why: &Why) {
         let Some(every) = self.feed_every else {
             return;
