@@ -34,6 +34,7 @@ async fn all_is_done_with_the_keyboard_alone() {
     agent.put("greeting", b"hello").await;
     let tab = browser.tab().await;
     tab.open(&agent.page("")).await;
+    tab.shows("1 voter").await;
     for (name, text) in [
         ("Servers", "1 voter"),
         ("Nodes", "1 node"),

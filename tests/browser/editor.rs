@@ -82,7 +82,7 @@ async fn one_changed_letter_leaves_flags_and_all_other_bytes_as_they_were() {
     ] {
         agent.put(key, value).await;
         tab.open(&agent.page(&format!("dc1/kv/{key}/edit"))).await;
-        tab.shows("This value is no plain text").await;
+        tab.shows("This value is not plain text").await;
         let buttons = tab
             .run("[...document.querySelectorAll('main button')].map((one) => one.innerText)")
             .await;

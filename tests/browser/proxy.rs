@@ -37,7 +37,8 @@ async fn pass(mut from: TcpStream, prefix: &str, to: SocketAddr) -> Option<()> {
     let head = String::from_utf8(head).ok()?;
     let (method, rest) = head.split_once(' ')?;
     let Some(rest) = rest.strip_prefix(prefix) else {
-        let answer = b"HTTP/1.0 404 Not Found\r\nContent-Length: 0\r\n\r\n";
+        // Without a body, Chromium would show an error page of its own.
+        let answer = b"HTTP/1.0 404 Not Found\r\nContent-Type: text/html\r\n\r\n<p>Not found</p>";
         return from.write_all(answer).await.ok();
     };
     let lines = rest.split("\r\n").filter(|line| {

@@ -65,8 +65,9 @@ function place(parent, at, one, known) {
     node.key = key;
   }
   dress(node, one.props);
-  if (!one.props.tick) fill(node, one.inside);
+  // Inserted before it is filled, because a child can take the focus only once it is in the document.
   if (node !== at) parent.insertBefore(node, at);
+  if (!one.props.tick) fill(node, one.inside);
   if (isNew) one.props.once?.(node);
   return node;
 }
