@@ -6,7 +6,6 @@
 set -euo pipefail
 
 API=v1.32.1
-CONSUL=v1.21.4
 program=$(realpath "$1")
 pattern="${2:-.}"
 page=$(realpath "$(dirname "$0")/../src/docs/compatibility.md")
@@ -24,8 +23,15 @@ if [[ ! -d "api-$API" ]]; then
     GOFLAGS=-mod=mod go mod tidy >/dev/null 2>"$home/tidy.log"
     cd .. && mv "api-$API.new" "api-$API"
 fi
-# The TLS tests read certificates from Consul's main module.
-[[ -d test ]] || ln -sfn "$(download "github.com/hashicorp/consul@$CONSUL")/test" test
+
+# The TLS tests read certificates that are not part of the module. Any with these names will do.
+rm -rf test && mkdir -p test/{ca_path,client_certs,hostname} && cd test
+"$program" tls ca create >/dev/null
+"$program" tls cert create -server -additional-dnsname=consul.test >/dev/null
+for name in ca_path/ca client_certs/rootca hostname/CertAuth; do cp consul-agent-ca.pem "$name.crt"; done
+for name in client_certs/server client_certs/client hostname/Alice; do
+    cp dc1-server-consul-0.pem "$name.crt" && cp dc1-server-consul-0-key.pem "$name.key"
+done
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -124,7 +124,7 @@ fn what_is_wrong_is_told_in_consuls_words() {
         ),
         (
             json!({"Name": "a", "TTL": "soon"}),
-            "TTL: a duration such as 10s is expected, not that text",
+            "TTL: a duration such as 10s is expected, not an invalid duration",
         ),
     ];
     for (body, wanted) in rows {

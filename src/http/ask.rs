@@ -128,7 +128,9 @@ impl Params {
             return Ok(Some(age));
         }
         let text = self.filled("max_stale");
-        let age = text.map(|text| duration::parse(text).ok_or("Invalid max_stale value"));
+        let age = text.map(|text| {
+            duration::parse(text).ok_or_else(|| format!("Invalid max_stale value {text:?}"))
+        });
         age.transpose().map_err(Refusal::bad)
     }
 
@@ -152,13 +154,13 @@ impl Params {
 
     /// The requested consistency.
     pub(super) fn consistency(&self) -> Result<Consistency, Refusal> {
-        match (self.has("stale"), self.has("consistent")) {
+        let allows_age = self.max_stale()?.is_some_and(|age| !age.is_zero());
+        match (allows_age || self.has("stale"), self.has("consistent")) {
             (true, true) => Err(Refusal::bad(
                 "Cannot specify ?stale with ?consistent, conflicting semantics.",
             )),
             (true, false) => Ok(Consistency::Stale),
             (false, true) => Ok(Consistency::Consistent),
-            (false, false) if self.unsaid_stale().is_some() => Ok(Consistency::Stale),
             (false, false) => Ok(Consistency::Default),
         }
     }

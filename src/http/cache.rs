@@ -21,14 +21,13 @@ const ENTRIES_MAX: usize = 1_000;
 /// How long an answer is kept without being requested.
 const UNUSED_FOR: Duration = Duration::from_mins(10);
 
-/// How long the agent waits for a change before it asks again. While servers answer, an answer is
-/// never older.
+/// How long the agent waits for a change before it asks again.
 const WAIT: Duration = Duration::from_mins(1);
 
 /// Pause after a failed request to the servers.
 const REST: Duration = Duration::from_secs(1);
 
-/// An answer, and when it was last confirmed.
+/// An answer. Its age is zero while the servers keep it up to date.
 #[derive(Debug, Clone)]
 pub(super) struct Cached {
     pub(super) found: Found,
@@ -43,9 +42,12 @@ pub(super) struct Cache {
     entries: Mutex<HashMap<String, Entry>>,
 }
 
+/// An answer, and since when the servers have failed to update it.
+type Latest = (Found, Option<Instant>);
+
 #[derive(Debug)]
 struct Entry {
-    latest: watch::Receiver<(Found, Instant)>,
+    latest: watch::Receiver<Latest>,
     asked_at: Instant,
     _refreshing: AbortOnDropHandle<()>,
 }
@@ -70,7 +72,7 @@ impl Cache {
             return Ok(Cached {
                 found,
                 is_hit: true,
-                age: at.elapsed(),
+                age: at.map_or(Duration::ZERO, |at| at.elapsed()),
             });
         }
         let found = node.read(question(&query, None)).await?;
@@ -89,7 +91,7 @@ impl Cache {
         if entries.len() >= ENTRIES_MAX {
             return;
         }
-        let (latest, watch) = watch::channel((found, now));
+        let (latest, watch) = watch::channel((found, None));
         let refreshing = tokio::spawn(refresh(Arc::clone(node), query, latest));
         let entry = Entry {
             latest: watch,
@@ -109,14 +111,21 @@ fn question(query: &Query, min_index: Option<u64>) -> Read {
     }
 }
 
-async fn refresh(node: Arc<dyn Node>, query: Query, latest: watch::Sender<(Found, Instant)>) {
+async fn refresh(node: Arc<dyn Node>, query: Query, latest: watch::Sender<Latest>) {
     while !latest.is_closed() {
-        let index = latest.borrow().0.index;
-        match node.read(question(&query, Some(index))).await {
+        // After a failure the read does not block, so that the age is reset at once.
+        let index = match &*latest.borrow() {
+            (found, None) => Some(found.index),
+            _ => None,
+        };
+        match node.read(question(&query, index)).await {
             Ok(found) => {
-                latest.send_replace((found, Instant::now()));
+                latest.send_replace((found, None));
             }
-            Err(_told_by_its_age) => sleep(REST).await,
+            Err(_told_by_its_age) => {
+                latest.send_modify(|(_, since)| *since = since.or_else(|| Some(Instant::now())));
+                sleep(REST).await;
+            }
         }
     }
 }
@@ -138,7 +147,7 @@ mod tests {
         fake.waits.notified().await;
         sleep(Duration::from_secs(7)).await;
         let second = cache.read(&node, query()).await.unwrap();
-        assert_eq!((second.is_hit, second.age), (true, Duration::from_secs(7)));
+        assert_eq!((second.is_hit, second.age), (true, Duration::ZERO));
         fake.set("a", b"1");
         fake.waits.notified().await;
         let third = cache.read(&node, query()).await.unwrap();

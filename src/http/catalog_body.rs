@@ -26,7 +26,7 @@ pub(super) fn registration(mut body: Loose, datacenter: &str) -> Result<Registra
     let mut checks = Vec::new();
     let single = body.object("Check")?;
     for check in body.objects("Checks")?.into_iter().chain(single) {
-        checks.push(check_of(check)?.1);
+        checks.push(check_of(check)?);
     }
     let node = node_of(body, "NodeMeta", datacenter)?;
     if node.address.is_empty() && !skip_node_update {
@@ -34,6 +34,19 @@ pub(super) fn registration(mut body: Loose, datacenter: &str) -> Result<Registra
             "Must provide address if SkipNodeUpdate is not set",
         ));
     }
+    for (owner, check) in &checks {
+        if !owner.is_empty() && !owner.eq_ignore_ascii_case(node.name.as_str()) {
+            let text = format!(
+                "check node {owner:?} does not match node {:?}",
+                node.name.as_str()
+            );
+            return Err(Refusal::failed(text));
+        }
+        if check.id.is_empty() {
+            return Err(Refusal::failed("Must provide CheckID or Name of a check"));
+        }
+    }
+    let checks = checks.into_iter().map(|(_, check)| check).collect();
     Ok(Registration {
         node,
         skip_node_update,
@@ -145,7 +158,7 @@ fn kind_of(definition: &str) -> &'static str {
     let Ok(definition) = serde_json::from_str(definition).map(Loose::new) else {
         return "";
     };
-    let Ok(definition) = definition else {
+    let Ok(mut definition) = definition else {
         return "";
     };
     let kinds = [
@@ -161,7 +174,12 @@ fn kind_of(definition: &str) -> &'static str {
         ("AliasNode", "alias"),
         ("AliasService", "alias"),
     ];
-    let found = kinds.iter().find(|(field, _)| definition.has(field));
+    // Clients in Go send every field, the unused ones as empty texts.
+    let found = kinds.iter().find(|(field, _)| {
+        definition
+            .take(field)
+            .is_some_and(|it| it != "" && !it.is_null())
+    });
     found.map_or("", |(_, kind)| kind)
 }
 
@@ -197,18 +215,18 @@ pub(super) fn session(mut body: Loose, own: &str, id: SessionId) -> Result<Sessi
 }
 
 /// The node's checks on which the session depends. `Checks` is the older name of the field. An
-/// empty list means none. Without a list, the session depends on `serfHealth`, which says whether
-/// gossip reaches the node.
+/// empty list means none. Otherwise only `NodeChecks` can leave out `serfHealth`, which says
+/// whether gossip reaches the node.
 fn node_checks(body: &mut Loose) -> Result<Vec<String>, Refusal> {
-    let is_given = body.has("NodeChecks") || body.has("Checks");
-    let mut checks = body.texts("NodeChecks")?;
-    for check in body.texts("Checks")? {
+    let (has_new, has_old) = (body.has("NodeChecks"), body.has("Checks"));
+    let (mut checks, more) = (body.texts("NodeChecks")?, body.texts("Checks")?);
+    if !has_new && (!has_old || !more.is_empty()) {
+        checks.push(SERF_HEALTH.to_owned());
+    }
+    for check in more {
         if !checks.contains(&check) {
             checks.push(check);
         }
-    }
-    if !is_given {
-        checks.push(SERF_HEALTH.to_owned());
     }
     Ok(checks)
 }

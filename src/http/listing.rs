@@ -54,7 +54,10 @@ pub(super) async fn read(
             (kept.found, Some((kept.is_hit, kept.age)))
         } else {
             let max_stale = ask.params.max_stale()?;
-            (behind.clone().read_within(read, max_stale).await?, None)
+            (
+                behind.clone().read_within(read, max_stale).await?,
+                is_cached.then_some((false, Duration::ZERO)),
+            )
         };
     let answer = std::mem::replace(&mut found.answer, Answer::Keys(Vec::new()));
     let freshness = Freshness {

@@ -321,13 +321,12 @@ impl Reply {
     /// Adds the headers of an answer from the agent's cache.
     pub(super) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
         let state = if is_hit { "HIT" } else { "MISS" };
-        self.headers.extend([
-            (
-                HeaderName::from_static("x-cache"),
-                HeaderValue::from_static(state),
-            ),
-            (AGE, age.as_secs().into()),
-        ]);
+        self.headers.push((
+            HeaderName::from_static("x-cache"),
+            HeaderValue::from_static(state),
+        ));
+        self.headers
+            .extend(is_hit.then(|| (AGE, age.as_secs().into())));
         self
     }
 

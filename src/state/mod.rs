@@ -253,6 +253,12 @@ impl State {
             Query::Coordinates { node } => {
                 Answer::Coordinates(self.tables.coordinates.list(node.as_deref()))
             }
+            Query::ServiceNames => Answer::Services(self.services(&[])),
+            Query::Txn(ops) => Answer::Txn(self.clone().transact(
+                self.last_index(),
+                ops,
+                &mut Changes::default(),
+            )),
             Query::Events => Answer::Events(self.tables.events.all()),
         };
         (self.index_of(query), answer)
@@ -287,6 +293,8 @@ impl State {
             Query::Checks(ChecksOf::State(_)) => self.tables.catalog.checks_index(),
             Query::Sessions(_) => self.tables.sessions.index(),
             Query::Coordinates { .. } => self.tables.coordinates.index(),
+            Query::ServiceNames => self.tables.catalog.services_index(),
+            Query::Txn(_) => self.last_index(),
             Query::Events => self.tables.events.index(),
         };
         index.max(self.index_floor(query))
@@ -321,6 +329,9 @@ impl State {
             Query::Checks(ChecksOf::State(_)) => one(Topic::Checks),
             Query::Sessions(_) => one(Topic::Sessions),
             Query::Coordinates { .. } => one(Topic::Coordinates),
+            Query::ServiceNames => one(Topic::Services),
+            // Transactions do not block.
+            Query::Txn(_) => Interest::Topics(Vec::new()),
             Query::Events => one(Topic::Events),
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{AutopilotEntry, NodeInfo, NodeRecord, UserEvent};
+use super::{Applied, AutopilotEntry, NodeInfo, NodeRecord, TxnOp, UserEvent};
 use crate::types::{Check, Coordinate, Health, Service, Session, SessionId};
 
 /// A read of the state.
@@ -77,6 +77,11 @@ pub enum Query {
     },
     /// The last user events.
     Events,
+    /// Like `Services` for all nodes, but only changes of services move its index, not those of
+    /// their health.
+    ServiceNames,
+    /// The result of a transaction, without its writes taking effect.
+    Txn(Vec<TxnOp>),
 }
 
 /// Which checks are asked for.
@@ -133,6 +138,8 @@ pub enum Answer {
     Coordinates(Vec<(String, Coordinate)>),
     /// To `Events`, with their raft indexes, the oldest first.
     Events(Vec<(u64, UserEvent)>),
+    /// For `Txn`.
+    Txn(Applied),
 }
 
 /// A key with its lock.

@@ -140,10 +140,14 @@ impl Loose {
             Value::Number(nanos) => nanos.as_u64().map(Duration::from_nanos),
             _ => None,
         };
+        // Clients of Consul look for the words "invalid duration".
         let expected = "a duration such as 10s";
         match found {
             Some(found) => Ok(Some(found)),
-            None => Err(wrong(&self.path(name), expected, &value)),
+            None => Err(LooseError {
+                found: "an invalid duration",
+                ..wrong(&self.path(name), expected, &value)
+            }),
         }
     }
 
@@ -301,7 +305,7 @@ mod tests {
         let error = check.duration("Interval").unwrap_err().to_string();
         assert_eq!(
             error,
-            "Check.Interval: a duration such as 10s is expected, not that text"
+            "Check.Interval: a duration such as 10s is expected, not an invalid duration"
         );
         let error = object.text("Name").unwrap_err().to_string();
         assert_eq!(error, "Name: a text is expected, not a list");

@@ -68,6 +68,17 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         Ok(target) => target,
         Err(error) => return failed(error),
     };
+    // A server that has just become a voter may not have answered as one yet.
+    if status.voters().count() > 1 {
+        let mut watch = raft.watch_status();
+        let answered = watch.wait_for(|now| {
+            let mut others = now
+                .voters()
+                .filter(|it| it.id != now.id && target.is_none_or(|id| id == it.id));
+            others.any(|it| it.last_answer.is_some_and(|ago| ago <= raft.heartbeat()))
+        });
+        let _raft_decides = timeout(raft.heartbeat() * 10, answered).await;
+    }
     let text = match raft.transfer_leader(target).await {
         Ok(()) => return Response::Changed,
         Err(TransferError::NotLeader { .. }) => return Response::NotLeader,

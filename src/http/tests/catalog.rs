@@ -349,3 +349,37 @@ async fn an_agent_lists_only_the_events_that_are_meant_for_it() {
         .collect();
     assert_eq!(names, ["a", "c"]);
 }
+
+#[tokio::test]
+async fn the_list_of_services_keeps_its_index_when_only_a_check_changes() {
+    let served = with_two_instances().await;
+    let index = async || {
+        get(&served, "/v1/catalog/services")
+            .await
+            .header("x-consul-index")
+            .to_owned()
+    };
+    let before = index().await;
+    for (id, is_same) in [("w2", true), ("w3", false)] {
+        write(
+            &served,
+            "PUT /v1/catalog/register",
+            &web("ext", id, "warning"),
+        )
+        .await;
+        assert_eq!(index().await == before, is_same, "{id}");
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_that_only_reads_may_be_stale_and_none_writes_an_empty_key() {
+    let served = serve_fake().await;
+    let ops = json!([{"KV": {"Verb": "get-or-empty", "Key": "a"}}]).to_string();
+    let seen = send(&served, "PUT /v1/txn?max_stale=1h", &ops).await;
+    assert_eq!(
+        (seen.status, seen.header("x-consul-effective-consistency")),
+        (200, "stale")
+    );
+    let refused = write(&served, "PUT /v1/txn", &json!([{"KV": {"Verb": "set"}}])).await;
+    assert_eq!(refused, (400, "Must provide key".to_owned()));
+}

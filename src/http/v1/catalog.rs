@@ -98,8 +98,9 @@ pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
         if ask.params.filled("filter").is_some() {
             return filtered_services(behind, ask).await;
         }
-        let query = Query::Services {
-            node_meta: ask.params.node_meta(),
+        let query = match ask.params.node_meta() {
+            node_meta if node_meta.is_empty() => Query::ServiceNames,
+            node_meta => Query::Services { node_meta },
         };
         let shape = |answer| match answer {
             Answer::Services(services) => {

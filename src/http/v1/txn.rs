@@ -8,13 +8,13 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::http::ask::{Ask, Bound, parse_json};
+use crate::http::ask::{Ask, Bound, Params, parse_json};
 use crate::http::catalog_body::{check_of, node_of, service_of};
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::shape::LockedKvJson;
-use crate::state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
+use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
 use crate::types::{Loose, Service};
 
 /// The most operations of a transaction, as in Consul.
@@ -50,20 +50,49 @@ pub(in crate::http) fn serve(
             .collect();
         let ops = ops?;
         check_values(&ops, value_max)?;
-        match behind.node.apply(Command::Txn(ops)).await? {
-            Applied::Txn(done) => {
-                let status = if done.errors.is_empty() {
-                    StatusCode::OK
-                } else {
-                    StatusCode::CONFLICT
-                };
-                Ok(Reply::json(&params, &shape(done))?.with_status(status))
-            }
-            Applied::Refused(text) => Err(Refusal::failed(text)),
-            _ => Err(Refusal::mismatch()),
+        if !ops.iter().all(is_read) {
+            return reply(&params, behind.node.apply(Command::Txn(ops)).await?);
         }
+        let mut read = params.read(Query::Txn(ops), 0.0)?;
+        read.min_index = None;
+        let consistency = read.consistency;
+        let found = behind.read_within(read, params.max_stale()?).await?;
+        let Answer::Txn(applied) = &found.answer else {
+            return Err(Refusal::mismatch());
+        };
+        Ok(reply(&params, applied.clone())?.with_freshness(&found, consistency))
     }
     .boxed()
+}
+
+fn reply(params: &Params, applied: Applied) -> Result<Reply, Refusal> {
+    match applied {
+        Applied::Txn(done) if done.errors.is_empty() => Reply::json(params, &shape(done)),
+        Applied::Txn(done) => {
+            Ok(Reply::json(params, &shape(done))?.with_status(StatusCode::CONFLICT))
+        }
+        Applied::Refused(text) => Err(Refusal::failed(text)),
+        _ => Err(Refusal::mismatch()),
+    }
+}
+
+/// Whether an operation changes nothing. A transaction of such operations needs no log entry.
+const fn is_read(op: &TxnOp) -> bool {
+    match op {
+        TxnOp::Kv { verb, .. } => matches!(
+            verb,
+            KvVerb::Get
+                | KvVerb::GetOrEmpty
+                | KvVerb::GetTree
+                | KvVerb::CheckIndex
+                | KvVerb::CheckSession
+                | KvVerb::CheckNotExists
+        ),
+        TxnOp::Node { verb, .. } | TxnOp::Service { verb, .. } | TxnOp::Check { verb, .. } => {
+            matches!(verb, TxnVerb::Get)
+        }
+        TxnOp::EndSession(_) => false,
+    }
 }
 
 /// Refuses a value that would also be refused in a request of its own.
@@ -127,6 +156,10 @@ fn operation(op: Value, datacenter: &str) -> Result<TxnOp, Refusal> {
         });
     }
     if let Some(mut session) = op.object("Session")? {
+        let verb = session.text("Verb")?;
+        if verb != "delete" {
+            return Err(unknown_verb(&verb));
+        }
         let mut body = session.object("Session")?.unwrap_or_default();
         let id = body.text("ID")?.parse();
         let id = id.map_err(|error| Refusal::decode(&error))?;
@@ -152,6 +185,10 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
         "delete-cas" => KvVerb::DeleteCas,
         other => return Err(unknown_verb(other)),
     };
+    let key = kv.text("Key")?;
+    if key.is_empty() && !matches!(verb, KvVerb::GetTree | KvVerb::DeleteTree) {
+        return Err(Refusal::bad("Must provide key"));
+    }
     let value = STANDARD
         .decode(kv.text("Value")?)
         .map_err(|_no_base64| Refusal::decode(&"KV.Value: base64 is expected"))?;
@@ -160,7 +197,7 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
     let session = session.map(|session| session.parse()).transpose();
     Ok(TxnOp::Kv {
         verb,
-        key: kv.text("Key")?,
+        key,
         value: value.into(),
         flags: flags(&mut kv)?,
         index: kv.number("Index")?.unwrap_or_default(),
