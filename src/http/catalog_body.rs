@@ -37,8 +37,8 @@ pub(super) fn registration(mut body: Loose, datacenter: &str) -> Result<Registra
     for (owner, check) in &checks {
         if !owner.is_empty() && !owner.eq_ignore_ascii_case(node.name.as_str()) {
             let text = format!(
-                "check node {owner:?} does not match node {:?}",
-                node.name.as_str()
+                "Node '{owner}' for check '{}' doesn't match register request node '{}'",
+                check.id, node.name
             );
             return Err(Refusal::failed(text));
         }

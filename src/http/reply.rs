@@ -256,6 +256,13 @@ impl Reply {
         }
     }
 
+    /// Adds the header that explains the status.
+    pub(super) fn with_reason(mut self, reason: &str) -> Self {
+        self.headers
+            .extend(HeaderValue::from_str(reason).map(|text| (X_CONSUL_REASON, text)));
+        self
+    }
+
     /// Changes the status.
     pub(super) const fn with_status(mut self, status: StatusCode) -> Self {
         self.status = status;

@@ -140,3 +140,27 @@ async fn a_lock_delay_holds_for_a_single_write_and_for_a_transaction() {
     let (status, text) = agent.put("/v1/txn", &ops.to_string()).await;
     assert!(status == 409 && text.contains("lock delay"), "{text}");
 }
+
+#[tokio::test]
+async fn the_list_of_services_keeps_its_index_when_only_a_check_changes() {
+    let world = World::new();
+    let agent = world.agent(1, &["-server", "-bootstrap"]);
+    eventually("the server's own service", || instance(&agent, "consul")).await;
+    register(&agent, "web").await;
+    let client = quorate::http::Client::new(Some(&agent.url("")), None).unwrap();
+    let index = async || {
+        client
+            .get("/v1/catalog/services", "", &[])
+            .await
+            .unwrap()
+            .index()
+    };
+    let before = index().await;
+    assert_eq!(
+        agent.put("/v1/agent/check/fail/service:web", "").await.0,
+        200
+    );
+    assert_eq!(index().await, before);
+    register(&agent, "db").await;
+    assert!(index().await > before);
+}

@@ -69,6 +69,8 @@ async fn a_new_cluster_refuses_a_damaged_snapshot_and_keeps_a_good_one_over_a_re
     let (good, bad) = (world.path("good"), world.path("bad"));
     let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
     assert_eq!(snapshot(&old, &["save", good]).await.code, Some(0));
+    snapshot(&old, &["save", "-append-filename=status,dc", good]).await;
+    assert!(world.path("good-dc1-leader").exists());
     old.kill().await;
     // A failed save leaves the earlier backup alone.
     assert_eq!(snapshot(&old, &["save", good]).await.code, Some(1));

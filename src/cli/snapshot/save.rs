@@ -18,13 +18,8 @@ pub(in crate::cli) struct Save {
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Facts about the agent to add to the file's name, separated by commas
-    #[arg(
-        long,
-        value_name = "LIST",
-        value_delimiter = ',',
-        value_parser = ["version", "dc", "node", "status"]
-    )]
+    /// Add to the file's name, separated by commas: version, dc, node, status
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
     append_filename: Vec<String>,
 
     #[command(flatten)]
@@ -37,6 +32,12 @@ pub(in crate::cli) struct Save {
 impl Save {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let given = super::only(&self.files)?;
+        let is_known = |fact: &String| ["version", "dc", "node", "status"].contains(&fact.as_str());
+        if !self.append_filename.iter().all(is_known) {
+            return Err(Failure::new(
+                "-append-filename takes version, dc, node and status",
+            ));
+        }
         let client = self.agent.client(&world.env)?;
         let path = self.path(&client, given).await;
         let path = path.map_err(|error| Failure::new(format!("Error saving snapshot: {error}")))?;

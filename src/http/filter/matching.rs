@@ -3,9 +3,12 @@
 use serde_json::Value;
 
 use super::{Expression, FilterError, Match, Test};
+use crate::types::parse_switch;
 
 /// Fields that the JSON of a service omits when they are empty.
-const OMITTED: [&str; 7] = [
+const OMITTED: [&str; 9] = [
+    "DestinationServiceName",
+    "Native",
     "Connect",
     "Kind",
     "Locality",
@@ -47,7 +50,7 @@ impl Match {
             (Value::Array(items), _) => items
                 .iter()
                 .try_fold(false, |any, item| Ok(self.takes(item, depth)? || any)),
-            (Value::Object(_), _) if OMITTED.contains(&name.as_str()) => {
+            (Value::Object(_) | Value::Null, _) if OMITTED.contains(&name.as_str()) => {
                 self.takes(&Value::Null, depth + 1)
             }
             (Value::Null, _) => missing,
@@ -58,9 +61,10 @@ impl Match {
 
     fn holds(&self, value: &Value) -> Result<bool, FilterError> {
         match (&self.test, value) {
+            (Test::Equals(text), Value::Null) => Ok(text.is_empty() || text == "false"),
             (_, Value::Null) => self.holds(&Value::String(String::new())),
             (Test::Equals(text), Value::String(own)) => Ok(own == text),
-            (Test::Equals(text), Value::Bool(own)) => Ok(own.to_string() == *text),
+            (Test::Equals(text), Value::Bool(own)) => Ok(parse_switch(text) == Some(*own)),
             (Test::Equals(text), Value::Number(own)) => self.equals(own, text),
             (Test::Contains(text), Value::String(own)) => Ok(own.contains(text)),
             (Test::Contains(text), Value::Object(own)) => Ok(own.contains_key(text)),

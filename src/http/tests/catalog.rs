@@ -257,7 +257,7 @@ async fn a_transaction_answers_409_with_every_operation_that_failed() {
 #[tokio::test]
 async fn an_event_is_listed_and_its_index_is_made_of_its_id() {
     let served = serve_fake().await;
-    let (status, fired) = write(&served, "PUT /v1/event/fire/deploy?node=web", &json!(1)).await;
+    let (status, fired) = write(&served, "PUT /v1/event/fire/deploy?node=s1", &json!(1)).await;
     assert_eq!(status, 200, "{fired}");
     let fired: Value = serde_json::from_str(&fired).unwrap();
     let seen = get(&served, "/v1/event/list?name=deploy").await;
@@ -348,27 +348,6 @@ async fn an_agent_lists_only_the_events_that_are_meant_for_it() {
         .map(|it| &it["Name"])
         .collect();
     assert_eq!(names, ["a", "c"]);
-}
-
-#[tokio::test]
-async fn the_list_of_services_keeps_its_index_when_only_a_check_changes() {
-    let served = with_two_instances().await;
-    let index = async || {
-        get(&served, "/v1/catalog/services")
-            .await
-            .header("x-consul-index")
-            .to_owned()
-    };
-    let before = index().await;
-    for (id, is_same) in [("w2", true), ("w3", false)] {
-        write(
-            &served,
-            "PUT /v1/catalog/register",
-            &web("ext", id, "warning"),
-        )
-        .await;
-        assert_eq!(index().await == before, is_same, "{id}");
-    }
 }
 
 #[tokio::test]

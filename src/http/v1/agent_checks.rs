@@ -214,5 +214,5 @@ fn answer<T: serde::Serialize>(
     } else {
         Reply::json(&ask.params, health)?
     };
-    Ok(reply.with_status(status))
+    Ok(reply.with_status(status).with_reason(word))
 }

@@ -47,6 +47,10 @@ pub(in crate::http) fn deregister(behind: Behind, ask: Ask) -> Served {
         let params = ask.params.clone();
         let mut body = ask.into_object().await?;
         let named = |text: String| Some(text).filter(|text| !text.is_empty());
+        let own = behind.node.own().says.datacenter;
+        if named(body.text("Datacenter")?).is_some_and(|name| name != own.as_str()) {
+            return Err(Refusal::failed("No path to datacenter"));
+        }
         let what = Deregistration {
             node: body.text("Node")?,
             service_id: named(body.text("ServiceID")?),

@@ -227,7 +227,7 @@ fn unknown_verb(verb: &str) -> Refusal {
     Refusal::bad(format!("unknown verb {verb:?}"))
 }
 
-/// Results and errors. Each is null if there are none.
+/// Either the results or the errors; the other field is null.
 fn shape(done: TxnDone) -> Value {
     let results: Vec<Value> = done.results.into_iter().map(result).collect();
     let errors: Vec<Value> = done
@@ -236,7 +236,7 @@ fn shape(done: TxnDone) -> Value {
         .map(|(at, text)| json!({"OpIndex": at, "What": text}))
         .collect();
     json!({
-        "Results": Some(results).filter(|results| !results.is_empty()),
+        "Results": errors.is_empty().then_some(results),
         "Errors": Some(errors).filter(|errors| !errors.is_empty()),
     })
 }

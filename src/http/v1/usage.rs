@@ -25,6 +25,7 @@ const MESH_KINDS: [&str; 5] = [
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct UsageJson {
+    nodes: usize,
     services: usize,
     service_instances: usize,
     connect_service_instances: BTreeMap<&'static str, usize>,
@@ -39,9 +40,14 @@ pub(in crate::http) fn usage(
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let datacenter = behind.node.own().says.datacenter;
+        let mut read = ask.params.read(Query::Nodes, ask.draw)?;
+        read.min_index = None;
+        let Answer::Nodes(nodes) = behind.node.read(read).await?.answer else {
+            return Err(Refusal::mismatch());
+        };
         let shape = |answer| match answer {
             Answer::Instances(instances) => {
-                let usage = BTreeMap::from([(datacenter.as_str(), count(&instances))]);
+                let usage = BTreeMap::from([(datacenter.as_str(), count(nodes.len(), &instances))]);
                 Ok(serde_json::json!({ "Usage": usage }))
             }
             _ => Err(Refusal::mismatch()),
@@ -51,9 +57,10 @@ pub(in crate::http) fn usage(
     .boxed()
 }
 
-fn count(instances: &[Instance]) -> UsageJson {
+fn count(nodes: usize, instances: &[Instance]) -> UsageJson {
     let mut names = BTreeSet::new();
     let mut usage = UsageJson {
+        nodes,
         service_instances: instances.len(),
         ..UsageJson::default()
     };
