@@ -132,8 +132,8 @@ impl Dialler {
 
     /// Starts TLS, if configured, and exchanges hellos.
     async fn greet(&self, stream: Stream) -> Result<(Stream, Party), HelloError> {
-        let sealed = self.identity.tls().dial(stream).await;
-        let mut stream = sealed.map_err(HelloError::Tls)?;
+        let encrypted = self.identity.tls().dial(stream).await;
+        let mut stream = encrypted.map_err(HelloError::Tls)?;
         hello::send(&mut stream, &self.identity).await?;
         let first = hello::first(&mut stream).await?;
         let party = hello::receive(first, &mut stream).await?;

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_sealed_stream_holds_back_is_brought_out() {
+    async fn what_an_encrypted_stream_holds_back_is_brought_out() {
         let (mut outbox, plain) = outbox(&[b"one"]);
         let (near, mut far) = tokio::io::duplex(1024);
         let mut near = tokio::io::BufWriter::new(near);

@@ -46,9 +46,9 @@ impl Tls {
             return Ok(stream);
         };
         let connector = TlsConnector::from(Arc::clone(config));
-        let sealed = connector.connect(name.clone(), stream).await;
-        let sealed = sealed.map_err(|error| Fault::of_handshake(&error))?;
-        Ok(Box::new(sealed))
+        let encrypted = connector.connect(name.clone(), stream).await;
+        let encrypted = encrypted.map_err(|error| Fault::of_handshake(&error))?;
+        Ok(Box::new(encrypted))
     }
 
     /// Starts TLS on an accepted stream whose first byte, [`TLS_FIRST_BYTE`], was read. Sets no
@@ -67,11 +67,11 @@ impl Tls {
             .map_err(|error| Fault::of_handshake(&error))?;
         let begun = LazyConfigAcceptor::new(acceptor, stream).await;
         let begun = begun.map_err(|error| Fault::of_handshake(&error))?;
-        let sealed = begun.into_stream(Arc::clone(config)).into_fallible();
-        match sealed.await {
-            Ok(sealed) => Ok(Accepted {
-                may_be_server: material.lets_speak_as_server(&sealed),
-                stream: Box::new(sealed),
+        let encrypted = begun.into_stream(Arc::clone(config)).into_fallible();
+        match encrypted.await {
+            Ok(encrypted) => Ok(Accepted {
+                may_be_server: material.lets_speak_as_server(&encrypted),
+                stream: Box::new(encrypted),
             }),
             Err((error, mut stream)) => {
                 linger(&mut stream).await;

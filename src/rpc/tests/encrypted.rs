@@ -59,15 +59,15 @@ impl Pki {
 const SERVER: &str = "server.dc1.consul";
 const CLIENT: &str = "client.dc1.consul";
 
-fn sealed(number: u8, settings: &Settings) -> (Identity, Tls) {
+fn encrypted(number: u8, settings: &Settings) -> (Identity, Tls) {
     let tls = Tls::load(settings).unwrap();
     (agent(number, None).0.proven_by(tls.clone()), tls)
 }
 
 /// What each side says when one calls the other.
 async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
-    let (listening, there) = sealed(1, listening);
-    let (calling, here) = sealed(2, calling);
+    let (listening, there) = encrypted(1, listening);
+    let (calling, here) = encrypted(2, calling);
     let served = serve(listening);
     let error = Pool::new(calling).call(served.addr, bytes("x"), LONG).await;
     let error = error.unwrap_err();
@@ -94,10 +94,10 @@ async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
 #[tokio::test]
 async fn agents_of_one_ca_speak_whatever_address_they_are_called_at_and_megabytes_pass_both_ways() {
     let pki = Pki::new();
-    let (listening, _) = sealed(1, &pki.strict(SERVER));
+    let (listening, _) = encrypted(1, &pki.strict(SERVER));
     let served = serve(listening);
     for name in [SERVER, CLIENT] {
-        let (calling, tls) = sealed(2, &pki.strict(name));
+        let (calling, tls) = encrypted(2, &pki.strict(name));
         let pool = Pool::new(calling);
         let payload: Bytes = (0..8 << 20).map(|n: u32| n.to_le_bytes()[1]).collect();
         let answer = pool.call(served.addr, payload.clone(), LONG).await.unwrap();
@@ -109,7 +109,7 @@ async fn agents_of_one_ca_speak_whatever_address_they_are_called_at_and_megabyte
 }
 
 #[tokio::test]
-async fn plain_and_sealed_do_not_meet_and_both_are_told() {
+async fn plain_and_encrypted_do_not_meet_and_both_are_told() {
     let pki = Pki::new();
     let strict = pki.strict(SERVER);
     let plain = Settings::default();
@@ -180,8 +180,8 @@ async fn what_is_not_verified_keeps_nobody_out_and_what_is_does() {
         (open.clone(), Settings::default()),
         (open.clone(), open),
     ] {
-        let served = serve(sealed(1, &listening).0);
-        let pool = Pool::new(sealed(2, &calling).0);
+        let served = serve(encrypted(1, &listening).0);
+        let pool = Pool::new(encrypted(2, &calling).0);
         pool.call(served.addr, bytes("x"), LONG).await.unwrap();
     }
     let (_, here) = say(
@@ -196,9 +196,9 @@ async fn what_is_not_verified_keeps_nobody_out_and_what_is_does() {
 async fn new_files_hold_for_new_connections_and_bad_ones_for_none() {
     let pki = Pki::new();
     let strict = pki.strict(SERVER);
-    let (listening, tls) = sealed(1, &strict);
+    let (listening, tls) = encrypted(1, &strict);
     let served = serve(listening);
-    let kept = Pool::new(sealed(2, &strict).0);
+    let kept = Pool::new(encrypted(2, &strict).0);
     kept.call(served.addr, bytes("x"), LONG).await.unwrap();
     // A client's certificate in its place.
     pki.strict(CLIENT);
@@ -209,7 +209,7 @@ async fn new_files_hold_for_new_connections_and_bad_ones_for_none() {
     };
     tls.reload(&client).unwrap();
     kept.call(served.addr, bytes("x"), LONG).await.unwrap();
-    let fresh = Pool::new(sealed(3, &strict).0);
+    let fresh = Pool::new(encrypted(3, &strict).0);
     assert!(fresh.call(served.addr, bytes("x"), LONG).await.is_err());
     tls.reload(&strict).unwrap();
     std::fs::write(pki.path(SERVER), "no certificate").unwrap();
@@ -225,7 +225,7 @@ async fn a_caller_that_stops_within_the_handshake_is_closed_in_time() {
         hello: SHORT,
         ..Limits::default()
     };
-    let served = serve_at(loopback(), sealed(1, &pki.strict(SERVER)).0, limits);
+    let served = serve_at(loopback(), encrypted(1, &pki.strict(SERVER)).0, limits);
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     stream.write_all(&[0x16, 3, 1]).await.unwrap();
     assert_eq!(read_to_close(&mut stream).await, b"");
