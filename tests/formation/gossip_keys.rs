@@ -189,9 +189,15 @@ async fn a_server_that_was_down_in_a_change_of_the_key_returns_while_its_key_is_
     }
     third.restart();
     says(&third, "gossip-key-mismatch").await;
-    let why = third.get_json("/v1/agent/why").await;
-    let line = why["Line"].as_str().unwrap();
-    assert!(line.contains(&format!("(mine {old})")), "{line}");
+    // If a datagram of the others arrives before the join fails, the first reason names no key.
+    eventually("the reason names the key", || async {
+        let why = third.get_json("/v1/agent/why").await;
+        why["Line"]
+            .as_str()?
+            .contains(&format!("(mine {old})"))
+            .then_some(())
+    })
+    .await;
     first.logged("gossip encryption key mismatch: ").await;
     // Correcting the file needs no restart.
     set(&world, 3, ROUNDS[2]);
