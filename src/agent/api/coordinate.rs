@@ -1,7 +1,7 @@
 //! Publishes this agent's network coordinate in the catalogue.
 //!
 //! A coordinate changes a little with every probe. It is written only if it has moved away from the
-//! stored one, so an idle cluster on a stable network writes nothing.
+//! stored one, and less and less often if it keeps moving, as it does on an overloaded host.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +22,9 @@ const FIRST_AFTER: Duration = Duration::from_secs(10);
 /// The least time between two comparisons (Consul's `sync_coordinate_interval_min`).
 const INTERVAL: Duration = Duration::from_secs(15);
 
+/// The longest time between two comparisons. Chosen: a real move is still published within minutes.
+const INTERVAL_MAX: Duration = Duration::from_mins(4);
+
 /// Each member adds a random part of this time, so that a cluster of any size compares at most eight
 /// coordinates per second on average.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
@@ -40,22 +43,26 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
     loop {
         let members = u32::try_from(parts.gossip.members().len()).unwrap_or(u32::MAX);
         sleep(pause + (SPREAD_PER_MEMBER * members).mul_f64(rand::random())).await;
-        pause = INTERVAL;
+        pause = pause.max(INTERVAL);
         let Some(own) = node.coordinate() else {
             return std::future::pending().await;
         };
         // Servers of version 0.1 know neither the query nor the command.
-        let is_possible =
-            *parts.registered.borrow() && !upgrade::has_older(&parts.gossip.members());
-        if is_possible && let Err(error) = update(&node, parts.config.node_name.as_str(), own).await
-        {
-            debug!(target: "agent", %error, "network coordinate not published");
+        if upgrade::has_older(&parts.gossip.members()) || !*parts.registered.borrow() {
+            continue;
+        }
+        match update(&node, parts.config.node_name.as_str(), own).await {
+            Ok(true) => pause = INTERVAL_MAX.min(pause * 2),
+            Ok(false) => pause = INTERVAL.max(pause / 2),
+            Err(error) => debug!(target: "agent", %error, "network coordinate not published"),
         }
     }
 }
 
+/// Writes the coordinate if it has moved, and returns whether it did.
+///
 /// The stored coordinate is read each time, because a deregistration or a restore may remove it.
-async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<(), NodeError> {
+async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<bool, NodeError> {
     let read = Read {
         query: Query::Coordinates {
             node: Some(name.to_owned()),
@@ -69,8 +76,9 @@ async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<(), Node
     {
         node.apply(Command::SetCoordinates(vec![(name.to_owned(), own)]))
             .await?;
+        return Ok(true);
     }
-    Ok(())
+    Ok(false)
 }
 
 fn has_moved(stored: &Coordinate, own: &Coordinate) -> bool {
