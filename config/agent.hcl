@@ -82,15 +82,30 @@ rejoin_after_leave = false
 # more; 0s means 72h. Use the same value on all members.
 reconnect_timeout = "72h"
 
-# Key that encrypts gossip and joins: 16 or 32 bytes in base64, the same on all members.
-# `quorate keygen` creates one. Write it to a file, since `ps` shows flags. With encrypt_accept
-# it can be changed while the cluster runs. To turn encryption on or off, restart all members. A
-# reload takes it. Flag: -encrypt.
+# Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members.
+# `quorate keygen` creates one. Write it to a file, since `ps` shows flags. It can be changed
+# while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning encryption on
+# or off needs a restart. A reload takes it. Flag: -encrypt.
 #encrypt = "..."
 
 # At most 8 more keys for decryption only: first the new key, then the old one, while encrypt is
 # changed on all members. A reload takes it.
 #encrypt_accept = ["..."]
+
+# With a key, refuse unencrypted gossip. Set to false while encryption is turned on or off in a
+# running cluster.
+encrypt_verify_incoming = true
+
+# With a key, encrypt outgoing gossip. Set to false while some members have no key.
+encrypt_verify_outgoing = true
+
+# Neither read nor write the keyring in the data directory. A restart then undoes the changes of
+# `quorate keyring`. Flag: -disable-keyring-file.
+disable_keyring_file = false
+
+# Do not compute network coordinates. This agent then ignores `?near` and refuses
+# `/v1/coordinate`.
+disable_coordinates = false
 
 
 ### TLS between agents

@@ -104,6 +104,7 @@ fn advice(path: &Path) -> &'static str {
             "remove it, and the agent finds the others through its join addresses"
         }
         Some("last-seen.record") => "remove it, and the agent recreates it; nothing else is lost",
+        Some("keyring.record") => "set `encrypt` to the cluster's current key, and remove the file",
         Some("generation.record") => {
             "check that the clock is right and remove it, and the agent recreates it"
         }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::key::{Fingerprint, Key};
-use super::keys::Keys;
+use super::keys::{KeyChange, Keys};
 
 /// The content of the keyring file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,11 +65,13 @@ impl Keyring {
             .as_ref()
             .filter(|_| configured != self.configured)
         {
-            // Writing an installed key into `encrypt` only records a rotation, perhaps before it is
-            // finished. Dropping the other keys then would cut this agent off.
-            let is_installed = managed.all().any(|key| key == keys.own());
-            if is_installed && configured.get(1..) == self.configured.get(1..) {
-                self.save(&configured, Some(managed))?;
+            // Writing an installed key into `encrypt` may be part of an unfinished rotation.
+            // Dropping the other keys then would cut this agent off.
+            if configured.get(1..) == self.configured.get(1..)
+                && let Ok(next) = managed.changed(&KeyChange::Use(keys.own().clone()))
+            {
+                self.save(&configured, Some(&next))?;
+                self.managed = Some(next);
             } else {
                 self.save(&configured, None)?;
                 self.managed = None;
@@ -126,7 +128,8 @@ mod tests {
         for (configured, expected) in [
             (Some(keys(1, &[])), managed()),
             (None, managed()),
-            (Some(keys(3, &[])), managed()),
+            (Some(keys(2, &[])), managed()),
+            (Some(keys(3, &[])), keys(3, &[2])),
             (Some(keys(4, &[])), keys(4, &[])),
             (Some(keys(2, &[4])), keys(2, &[4])),
         ] {
@@ -134,8 +137,10 @@ mod tests {
             let (mut keyring, _) = start(&file, Some(keys(1, &[])));
             assert_eq!(*file.lock().unwrap(), None, "no file before an operation");
             keyring.store(&managed()).unwrap();
-            assert_eq!(start(&file, configured).1.as_ref(), Some(&expected));
-            assert_eq!(file.lock().unwrap().is_some(), expected == managed());
+            for _restart in 0..2 {
+                assert_eq!(start(&file, configured.clone()).1.as_ref(), Some(&expected));
+            }
+            assert_eq!(file.lock().unwrap().is_none(), configured == Some(expected));
         }
     }
 
