@@ -14,12 +14,15 @@ use crate::gossip::table::List;
 use crate::gossip::wire::Position;
 use crate::types::{Coordinate, NodeId, Real};
 
+/// The target and the number of a probe.
+type Probe = (NodeId, u8);
+
 /// This agent's coordinate and the measurements behind it.
 #[derive(Debug)]
 pub(crate) struct Coordinates {
     vivaldi: Vivaldi,
-    /// The target and number of the probe in flight, and when it was sent.
-    probe: Option<((NodeId, u8), Instant)>,
+    /// The probe in flight, and when it was sent.
+    probe: Option<(Probe, Instant)>,
     /// The last three round trips to each member.
     recent: BTreeMap<NodeId, [Duration; 3]>,
 }

@@ -166,7 +166,7 @@ impl Machine {
             Err(Dropped::Malformed) => this.report.counters.turned_malformed += 1,
             Err(Dropped::Key(mismatch)) => this.key_mismatch(now, from, mismatch),
             Err(Dropped::OtherCluster) => {
-                this.report.other_cluster(now, &mut this.table.lock(), from)
+                this.report.other_cluster(now, &mut this.table.lock(), from);
             }
         });
     }
