@@ -27,7 +27,7 @@ fi
 # The TLS tests read certificates that are not part of the module. Any with these names will do.
 rm -rf test && mkdir -p test/{ca_path,client_certs,hostname} && cd test
 "$program" tls ca create >/dev/null
-"$program" tls cert create -server -additional-dnsname=consul.test >/dev/null
+"$program" tls cert create -server -additional-dnsname=consul.test &>log
 for name in ca_path/ca client_certs/rootca hostname/CertAuth; do cp consul-agent-ca.pem "$name.crt"; done
 for name in client_certs/server client_certs/client hostname/Alice; do
     cp dc1-server-consul-0.pem "$name.crt" && cp dc1-server-consul-0-key.pem "$name.key"
