@@ -1,8 +1,7 @@
-//! Converts values to the shape of their setting, as Consul does with mapstructure and
-//! `WeaklyTypedInput`.
+//! Converts values to the shape of their setting.
 //!
-//! In a file, an empty text is false or zero, and a boolean in a map is the text `1` or `0`.
-//! Elsewhere a boolean is not accepted as a text or number, which would hide a mistake.
+//! It accepts more than Consul, such as a number in quotes, but does not guess: a boolean is not
+//! accepted as a text or number, and an empty text is neither a number nor false.
 
 use figment::value::{Dict, Value};
 
@@ -29,12 +28,6 @@ type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 pub(super) fn decode(kind: Kind, tree: Tree, place: &Place) -> Decoded {
     match (kind, tree) {
         (_, Tree::Null) => Ok(Vec::new()),
-        (Kind::Switch | Kind::Integer, Tree::Text(text))
-            if text.is_empty() && !matches!(place, Place::Flag(_)) =>
-        {
-            decode(kind, Tree::Integer(0), place)
-        }
-        (Kind::List | Kind::Blocks, Tree::Block(entries)) if entries.is_empty() => Ok(Vec::new()),
         (Kind::List, tree) => decode_list(tree, place),
         (Kind::Map, Tree::Text(pair)) if matches!(place, Place::Flag(_)) => {
             Ok(vec![(cut_pair(&pair), place.clone())])
@@ -76,7 +69,6 @@ fn decode_map(tree: Tree, place: &Place) -> Decoded {
             let pair = |entry: Entry| {
                 let place = place.at(entry.spot);
                 let text = match &entry.value {
-                    Tree::Bool(value) => u8::from(*value).to_string(),
                     Tree::Null => String::new(),
                     other => to_text(other).ok_or_else(|| shape(other, &place))?,
                 };

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::config::Config;
 
-/// The type of a setting. As in Consul, other types are converted if possible: a text with digits
+/// The type of a setting. Other types are converted if possible: a text with digits
 /// is accepted as a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {

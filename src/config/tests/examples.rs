@@ -55,7 +55,7 @@ fn rows() -> [(&'static str, usize, Value); 14] {
             2,
             json!({"advertise_addr": "10.0.0.7", "bootstrap_expect": 3, "datacenter": "eu-west-1",
                 "leave_on_terminate": true, "node_name": "i-0123456789abcdef0",
-                "retry_join": ["provider=aws tag_key=role"], "ui_config": {"enabled": true}}),
+                "ui_config": {"enabled": true}}),
         ),
         (
             "container.json",
@@ -156,15 +156,15 @@ fn a_file_that_denies_by_default_is_refused_with_the_reason() {
 }
 
 #[test]
-fn zeros_and_empty_values_of_generated_files_mean_what_they_mean_in_consul() {
-    let text = r#"--hcl=raft_snapshot_threshold = 0 session_ttl_min = "0s" bootstrap_expect = ""
-        server = "" retry_max = -1 limits { http_max_conns_per_client = -1 } recursors = {}
-        node_meta { gpu = true } check { id = "alive" ttl = "1m" } domain = ""
+fn zeros_empty_values_and_short_forms_of_generated_files_are_accepted() {
+    let text = r#"--hcl=raft_snapshot_threshold = 0 session_ttl_min = "0s"
+        retry_max = -1 limits { http_max_conns_per_client = -1 }
+        check { id = "alive" ttl = "1m" } domain = ""
         client_addr = "10.0.0.7 {{ GetPrivateIP }}" telemetry { statsd_address = ":8125" }
         watches = [{ type = "connect_roots" args = ["/bin/true"] }]"#;
-    let wanted = json!({"raft_snapshot_threshold": 16384, "session_ttl_min": "10s", "server": false,
-        "bootstrap_expect": 0, "retry_max": 0, "limits": {"http_max_conns_per_client": 0},
-        "recursors": [], "node_meta": {"gpu": "1"}, "checks": ["alive"], "domain": "consul.",
+    let wanted = json!({"raft_snapshot_threshold": 16384, "session_ttl_min": "10s",
+        "retry_max": 0, "limits": {"http_max_conns_per_client": 0},
+        "checks": ["alive"], "domain": "consul.",
         "client_addr": "10.0.0.7", "telemetry": {"statsd_address": "127.0.0.1:8125"}, "watches": []});
     assert_eq!(
         difference(&super::config(&[text]).describe(), &wanted, ""),

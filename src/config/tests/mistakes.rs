@@ -243,7 +243,7 @@ fn values_at_the_edge_of_what_has_a_meaning_are_told_apart() {
         ("node_meta = [{ a = 1 }, { b = 2 }]", true),
         ("retry_max = 2.0", true),
         ("retry_max = 2.5", false),
-        ("server = \"\"", true),
+        ("server = \"\"", false),
         ("server = 0", true),
         ("node_name = true", false),
         ("node_name = 5", true),

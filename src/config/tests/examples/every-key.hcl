@@ -2,18 +2,18 @@
 node_name            = "Server-1"
 node_id              = "8a0c4f7e-1111-2222-3333-444455556666"
 datacenter           = "Paris"
-node_meta            = { rack = "r1", row = 7, gpu = true }
+node_meta            = { rack = "r1", row = "7" }
 data_dir             = "/var/lib/consul"
 pid_file             = "/run/consul/pid"
 disable_host_node_id = false
 auto_reload_config   = true
 
-server                  = "true"
-bootstrap_expect        = "3"
+server                  = true
+bootstrap_expect        = 3
 retry_join              = ["10.0.0.8", "10.0.0.9:9301"]
 retry_interval          = "1m30s"
 retry_max               = 7
-rejoin_after_leave      = 1
+rejoin_after_leave      = true
 reconnect_timeout       = "9h"
 encrypt                 = "MDEyMzQ1Njc4OWFiY2RlZg=="
 encrypt_verify_incoming = false
@@ -23,12 +23,18 @@ disable_coordinates     = true
 
 ca_file = "/tls/old-ca.pem"
 tls {
-  defaults { ca_file = "/tls/ca.pem" cert_file = "/tls/own.pem" key_file = "/tls/own-key.pem" ca_path = "/tls/all" }
-  defaults { tls_min_version = "TLSv1_3" verify_incoming = true }
-  internal_rpc { ca_file = "/tls/rpc-ca.pem" cert_file = "/tls/rpc.pem" key_file = "/tls/rpc-key.pem" ca_path = "/tls/rpc" }
-  internal_rpc { tls_min_version = "TLSv1_2" verify_incoming = false verify_outgoing = true verify_server_hostname = true }
-  https { ca_file = "/tls/api-ca.pem" cert_file = "/tls/api.pem" key_file = "/tls/api-key.pem" ca_path = "/tls/api" }
-  https { tls_min_version = "TLSv1_2" verify_incoming = false }
+  defaults {
+    ca_file = "/tls/ca.pem" cert_file = "/tls/own.pem" key_file = "/tls/own-key.pem" ca_path = "/tls/all"
+    tls_min_version = "TLSv1_3" verify_incoming = true
+  }
+  internal_rpc {
+    ca_file = "/tls/rpc-ca.pem" cert_file = "/tls/rpc.pem" key_file = "/tls/rpc-key.pem" ca_path = "/tls/rpc"
+    tls_min_version = "TLSv1_2" verify_incoming = false verify_outgoing = true verify_server_hostname = true
+  }
+  https {
+    ca_file = "/tls/api-ca.pem" cert_file = "/tls/api.pem" key_file = "/tls/api-key.pem" ca_path = "/tls/api"
+    tls_min_version = "TLSv1_2" verify_incoming = false
+  }
 }
 
 bind_addr               = "{{ GetInterfaceIP `eth0` }}"
@@ -43,12 +49,12 @@ tagged_addresses        = { home = "192.0.2.27" }
 client_addr             = "127.0.0.1 {{ GetPrivateIP }}"
 ports { server = 9300 serf_lan = 9301 http = 9500 https = 9501 dns = 53 }
 addresses { http = "127.0.0.2 unix:///run/consul/api.sock" https = "127.0.0.3" dns = "127.0.0.4" }
-unix_sockets { user = "998" group = 997 mode = "0660" }
+unix_sockets { user = "998" group = "997" mode = "0660" }
 
 ui_config { enabled = true content_path = "/web" }
 http_config {
   response_headers { X-Frame-Options = "DENY" }
-  block_endpoints       = "/v1/agent/leave"
+  block_endpoints       = ["/v1/agent/leave"]
   allow_write_http_from = ["127.0.0.0/8"]
   use_cache             = false
 }
