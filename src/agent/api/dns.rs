@@ -22,9 +22,9 @@ use crate::state::{Answer, Query, State};
 const SERVICES_MAX: usize = 1_024;
 
 /// Answers DNS queries until the agent stops. Returns the first listening address.
-pub(crate) fn serve(ports: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<SocketAddr> {
-    let first = ports.addrs().first().copied()?;
-    for addr in ports.addrs() {
+pub(crate) fn serve(dns: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<SocketAddr> {
+    let first = dns.addrs().first().copied()?;
+    for addr in dns.addrs() {
         for network in ["udp", "tcp"] {
             info!(target: "agent", address = %addr, network, "Started DNS server");
         }
@@ -40,7 +40,7 @@ pub(crate) fn serve(ports: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<S
         Some((dns, settings))
     });
     let stopping = tasks.stopping().cancelled_owned();
-    tasks.spawn_to_end("dns", ports.serve(catalog, reloads, stopping));
+    tasks.spawn_to_end("dns", dns.serve(catalog, reloads, stopping));
     Some(first)
 }
 
@@ -87,12 +87,15 @@ impl Catalog for AgentCatalog {
     }
 }
 
+/// The index of an answer, and the answer.
+type Cached = (u64, Arc<Answer>);
+
 /// A cache of the last answers for services. The same services are queried again and again, and
 /// change rarely.
 #[derive(Default)]
 struct Ready {
-    /// Key: the service name. Value: the index of the answer, and the answer.
-    services: Mutex<HashMap<String, (u64, Arc<Answer>)>>,
+    /// By the name of the service.
+    services: Mutex<HashMap<String, Cached>>,
 }
 
 impl Ready {
