@@ -240,6 +240,6 @@ async fn servers_that_are_bound_to_the_lost_found_a_cluster_once_told_to_abandon
         server.led().await;
         assert_ne!(server.stat("quorate", "cluster_id").await, lost.to_string());
         let said = operate(server, &["bootstrap", "abandon"]).await;
-        assert!(said.stderr.contains("has committed"), "{said:?}");
+        assert!(said.stderr.contains("is a member of it"), "{said:?}");
     }
 }
