@@ -180,7 +180,9 @@ mod tests {
         let cluster = crate::raft::tests::Cluster::in_memory();
         let nodes = cluster.found(&[crate::types::RaftId::new(1)]).await;
         let raft = crate::raft::tests::leader(&nodes).await;
-        tokio::spawn(run(raft.clone(), Arc::default()));
+        let (view, seen) = watch::channel(RaftView::default());
+        tokio::spawn(crate::agent::common::raft_view::follow(raft.clone(), view));
+        tokio::spawn(run(raft.clone(), seen, Arc::default()));
         sleep(REST * 2).await;
         let node = crate::state::NodeRecord {
             id: crate::types::NodeId::new(1),
