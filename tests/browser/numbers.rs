@@ -170,21 +170,25 @@ async fn twenty_changes_move_nothing_under_the_readers_hand() {
     tab.until("document.querySelectorAll('tbody tr').length > 199")
         .await;
     tab.enter("input[type=search]", "node").await;
+    // Not `scrollY`: the browser changes that to keep the rows in place when a line above them wraps.
+    tab.run("window.rowTop = () => Math.round(document.querySelectorAll('tbody tr')[30].getBoundingClientRect().top); 1").await;
     let version = "Number(document.querySelector('tbody tr').cells[4].innerText.slice(2))";
     for (act, state) in [
         (
             "document.querySelector('input[type=search]').setSelectionRange(2, 3); scrollTo(0, 700)",
-            "(() => { const field = document.activeElement; return [field.value, field.selectionStart, field.selectionEnd, scrollY]; })()",
+            "(() => { const field = document.activeElement; return [field.value, field.selectionStart, field.selectionEnd, rowTop()]; })()",
         ),
         (
             "getSelection().selectAllChildren(document.querySelectorAll('tbody a')[50]); scrollTo(0, 900)",
-            "[String(getSelection()), scrollY]",
+            "[String(getSelection()), rowTop()]",
         ),
     ] {
         tab.run(act).await;
         let before = tab.run(state).await;
         let first = tab.run(version).await.as_f64().unwrap();
-        tab.until(&format!("{version} >= {first} + 20")).await;
+        for change in 1..=20 {
+            tab.until(&format!("{version} >= {first} + {change}")).await;
+        }
         assert_eq!(tab.run(state).await, before);
     }
 }

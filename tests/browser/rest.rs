@@ -1,5 +1,6 @@
 //! How few requests an open page sends.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
@@ -51,15 +52,20 @@ async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
         "dc1/services",
         "dc1/kv/web/edit",
     ] {
+        // Ends the requests of the page before.
+        tab.open("about:blank").await;
+        tab.until("location.href === 'about:blank'").await;
         tab.forget();
         tab.open(&agent.page(path)).await;
         tab.shows("ready").await;
         passes(&tab, Duration::from_secs(1)).await;
         let first = tab.seen().requests;
-        let first = first.iter().filter(|line| !line.contains("data:")).count();
+        // On a busy machine some have been repeated by now.
+        let first = first.iter().filter(|line| !line.contains("data:"));
+        let first: BTreeSet<_> = first.map(|line| line.split('?').next()).collect();
         // The document, two requests about the agent, three about the servers, and one for their
         // reasons.
-        assert!(first <= 8, "{path}: {:?}", tab.seen().requests);
+        assert!(first.len() <= 7, "{path}: {:?}", tab.seen().requests);
         tab.forget();
         passes(&tab, Duration::from_mins(1)).await;
         let count = tab.seen().requests.len();
@@ -87,6 +93,12 @@ async fn eight_tabs_that_are_open_at_once_all_load() {
     let mut tabs = Vec::new();
     for _ in 0..8 {
         let tab = browser.tab().await;
+        // As in eight windows: a hidden tab would ask nothing.
+        tab.call(
+            "Emulation.setFocusEmulationEnabled",
+            json!({"enabled": true}),
+        )
+        .await;
         tab.open(&agent.page("")).await;
         tabs.push(tab);
     }

@@ -53,7 +53,7 @@ async fn each_way_in_which_gossip_and_raft_differ_has_its_words() {
     tab.shows("3 of 5 voters are here.").await;
     tab.shows("waiting to be added").await;
     tab.shows("10 entries").await;
-    let rows = tab.run("Object.fromEntries([...document.querySelectorAll('tbody tr')].map((row) => [row.cells[0].innerText.trim().split(/\\s/)[0], row.innerText]))").await;
+    let rows = tab.run("Object.fromEntries([...document.querySelectorAll('tbody tr')].map((row) => [row.cells[0].firstChild.textContent, row.innerText]))").await;
     for (name, texts) in [
         ("leads", &["leader", "healthy", "0 entries"][..]),
         ("slow", &["not healthy", "12ms", "10 entries"]),

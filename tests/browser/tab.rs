@@ -144,7 +144,10 @@ impl Tab {
     /// Runs a script in the page and returns its value. It is an error if the script throws or the
     /// page changes.
     pub(crate) async fn try_run(&self, script: &str) -> Result<Value, String> {
-        let run = json!({"expression": script, "awaitPromise": true, "returnByValue": true});
+        let run = json!({
+            "expression": script, "awaitPromise": true, "returnByValue": true,
+            "allowUnsafeEvalBlockedByCSP": false,
+        });
         let mut ran = self.try_call("Runtime.evaluate", run).await?;
         match ran.get("exceptionDetails") {
             Some(thrown) => Err(thrown.to_string()),
