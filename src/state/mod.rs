@@ -24,6 +24,7 @@ mod reading;
 mod register;
 mod removed;
 mod restore;
+mod row;
 mod sessions;
 mod tables;
 #[cfg(test)]

@@ -12,6 +12,11 @@ use super::{
 use crate::types::{Health, NodeId, Service};
 
 impl State {
+    /// The number of keys.
+    pub(crate) fn key_count(&self) -> usize {
+        self.kv.len()
+    }
+
     /// Whether a node is in the catalogue.
     pub(crate) fn has_node(&self, name: &str) -> bool {
         self.nodes.get(name).is_some()

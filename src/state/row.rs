@@ -1,0 +1,200 @@
+//! A key with its value and indexes, packed into one allocation.
+//!
+//! The leaves of the persistent tree are often half empty, and a write copies one leaf. So a leaf
+//! holds only one pointer for each row. The price: inner nodes use rows as separators, so one row
+//! per leaf can stay in memory after its key was overwritten.
+
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdSet;
+use serde::de::{Error, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::KvEntry;
+
+/// The key and its [`Content`] in postcard. Rows are compared by their keys alone.
+#[derive(Clone)]
+pub(super) struct Row(Arc<[u8]>);
+
+/// What is stored under a key. The order of the fields is part of the snapshot format.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Content<V> {
+    pub(super) value: V,
+    pub(super) flags: u64,
+    pub(super) create_index: u64,
+    pub(super) modify_index: u64,
+}
+
+/// Bytes that serde writes in one piece; it writes a plain slice byte by byte.
+struct Blob<'a>(&'a [u8]);
+
+impl Serialize for Blob<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0)
+    }
+}
+
+impl<V: AsRef<[u8]>> Content<V> {
+    fn as_blob(&self) -> Content<Blob<'_>> {
+        Content {
+            value: Blob(self.value.as_ref()),
+            flags: self.flags,
+            create_index: self.create_index,
+            modify_index: self.modify_index,
+        }
+    }
+}
+
+// Encoding into a vector cannot fail, and neither can decoding what `new` encoded. So the defaults
+// below are never used.
+impl Row {
+    pub(super) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
+        /// Two lengths and three numbers, of at most ten bytes each.
+        const NUMBER_BYTES: usize = 50;
+        let buffer = Vec::with_capacity(key.len() + content.value.as_ref().len() + NUMBER_BYTES);
+        let packed = postcard::to_extend(&(key, content.as_blob()), buffer);
+        Self(packed.unwrap_or_default().into())
+    }
+
+    pub(super) fn key(&self) -> &str {
+        str::from_utf8(self.key_bytes()).unwrap_or_default()
+    }
+
+    /// The key without the check for UTF-8, which would dominate a search.
+    pub(super) fn key_bytes(&self) -> &[u8] {
+        postcard::from_bytes(&self.0).unwrap_or_default()
+    }
+
+    pub(super) fn content(&self) -> Content<&[u8]> {
+        let (_key, content): (&[u8], _) = postcard::from_bytes(&self.0).unwrap_or_default();
+        content
+    }
+
+    /// The row as queries return it. The value is shared, not copied.
+    pub(super) fn entry(&self) -> KvEntry {
+        let content = self.content();
+        KvEntry {
+            key: self.key().to_owned(),
+            value: Bytes::from_owner(Arc::clone(&self.0)).slice_ref(content.value),
+            flags: content.flags,
+            create_index: content.create_index,
+            modify_index: content.modify_index,
+        }
+    }
+}
+
+impl fmt::Debug for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.entry().fmt(f)
+    }
+}
+
+impl Borrow<[u8]> for Row {
+    fn borrow(&self) -> &[u8] {
+        self.key_bytes()
+    }
+}
+
+impl Ord for Row {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.key_bytes().cmp(other.key_bytes())
+    }
+}
+
+impl PartialOrd for Row {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Row {
+    fn eq(&self, other: &Self) -> bool {
+        self.key_bytes() == other.key_bytes()
+    }
+}
+
+impl Eq for Row {}
+
+/// All rows. Compared and serialised as a map from keys to their contents.
+#[derive(Debug, Clone, Default, Eq)]
+pub(super) struct Rows(pub(super) OrdSet<Row>);
+
+impl PartialEq for Rows {
+    fn eq(&self, other: &Self) -> bool {
+        let ours = self.0.iter().map(|row| &row.0);
+        ours.eq(other.0.iter().map(|row| &row.0))
+    }
+}
+
+impl Serialize for Rows {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        use serde::ser::SerializeMap as _;
+        let mut map = serializer.serialize_map(Some(self.0.len()))?;
+        for row in &self.0 {
+            map.serialize_entry(row.key(), &row.content().as_blob())?;
+        }
+        map.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for Rows {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Rows {
+    type Value = Self;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a map of keys")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some((key, content)) = map.next_entry::<String, Content<Bytes>>()? {
+            if self.0.insert(Row::new(&key, &content)).is_some() {
+                return Err(A::Error::custom("a key occurs twice"));
+            }
+        }
+        Ok(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rows(key: &str, value: &[u8]) -> Rows {
+        let content = Content {
+            value,
+            flags: 1,
+            create_index: 2,
+            modify_index: 300,
+        };
+        Rows(OrdSet::unit(Row::new(key, &content)))
+    }
+
+    #[test]
+    fn rows_are_stored_as_the_first_release_stored_them() {
+        let bytes = [1, 1, b'k', 2, 0, 255, 1, 2, 0xac, 2];
+        let rows = rows("k", &[0, 255]);
+        assert_eq!(postcard::to_allocvec(&rows).unwrap(), bytes);
+        assert_eq!(postcard::from_bytes::<Rows>(&bytes).unwrap(), rows);
+    }
+
+    #[test]
+    fn tables_with_equal_keys_and_different_values_differ() {
+        assert_ne!(rows("k", b"a"), rows("k", b"b"));
+    }
+
+    #[test]
+    fn rows_are_sorted_by_key_whatever_its_length() {
+        let long = "a".repeat(200);
+        let both = rows("b", b"").0.union(rows(&long, b"").0);
+        assert_eq!(Vec::from_iter(both.iter().map(Row::key)), [&long, "b"]);
+    }
+}
