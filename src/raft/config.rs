@@ -217,7 +217,8 @@ impl RaftConfig {
             // A restored leader could serve reads older than it served before: entries are synced
             // to disk, but the commit index is not.
             enable_leader_restore: Some(false),
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_threshold),
+            // The module `compaction` triggers snapshots.
+            snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.trailing_logs,
             max_payload_entries: ENTRIES_MAX,
             backoff: BACKOFF.to_owned(),

@@ -25,7 +25,7 @@ use super::status::{Metrics, Status, StatusWatch};
 use super::stores::open_stores;
 use super::type_config::{Peer, Proposal, TypeConfig, packed_len};
 use super::watchers::Watch;
-use super::{RaftConfig, lease};
+use super::{RaftConfig, compaction, lease};
 use crate::host::Storage;
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
@@ -124,6 +124,12 @@ impl Raft {
             timers,
         };
         tokio::spawn(pace.run());
+        let threshold = config.snapshot_threshold;
+        tokio::spawn(compaction::run(
+            raft.clone(),
+            Arc::clone(&published),
+            threshold,
+        ));
         let inner = Inner {
             inbox,
             metrics: raft.metrics(),

@@ -53,6 +53,11 @@ impl Published {
         self.lock_delays.holds(key)
     }
 
+    /// The number of keys in the published state.
+    pub(super) fn key_count(&self) -> u64 {
+        u64::try_from(self.state.load().key_count()).unwrap_or(u64::MAX)
+    }
+
     fn publish(&self, state: State, applied: Option<LogId>) {
         self.state.store(Arc::new(state));
         let index = applied.map_or(0, |log_id| log_id.index());

@@ -164,8 +164,7 @@ impl StatusWatch {
     /// The status now.
     pub fn status(&self) -> Status {
         let last_log = self.data.borrow_watched().last_log.as_ref().map(place);
-        let metrics = self.metrics.borrow_watched().clone();
-        let mut status = plain(&metrics);
+        let mut status = plain(&self.metrics.borrow_watched());
         // The end of the log comes from the data metrics, which are a separate channel.
         status.last_log = last_log;
         status.last_contact = if status.is_leader() {

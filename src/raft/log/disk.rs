@@ -32,10 +32,11 @@ use crate::types::RaftId;
 /// entries of the open file are cached. The cache must fit a server's memory budget of 25 MiB, and
 /// a file must hold the trailing log of a small cluster.
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
-/// Records after which a new file is begun, however small they are.
-const CHUNK_RECORDS: usize = 64 * 1024;
+/// Records after which a new file is begun, however small they are: a cached entry takes some
+/// hundred bytes more than its record.
+const CHUNK_RECORDS: usize = 16 * 1024;
 /// Entries of closed files that are kept in memory.
-const CACHE_ITEMS: usize = 16 * 1024;
+const CACHE_ITEMS: usize = 4 * 1024;
 /// Bytes of entries of closed files that are kept in memory.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Size of the buffer for reading the log at startup.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::raft::{LogError, RaftError, SnapshotError};
+use crate::state::{KvVerb, TxnOp};
 
 #[tokio::test]
 async fn a_restart_of_all_keeps_every_acknowledged_write() {
@@ -66,6 +67,29 @@ async fn a_snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged(
     for number in 0..30 {
         assert!(get(&again, &format!("k{number}")).is_some(), "k{number}");
     }
+}
+
+#[tokio::test]
+async fn a_large_state_waits_for_more_entries_than_the_threshold() {
+    let mut cluster = Cluster::on_disk();
+    cluster.config.snapshot_threshold = 20;
+    let nodes = cluster.found(&[id(1)]).await;
+    let key = |number| TxnOp::Kv {
+        verb: KvVerb::Set,
+        key: format!("k{number}"),
+        value: "x".into(),
+        flags: 0,
+        index: 0,
+        session: None,
+    };
+    within(nodes[0].write(Command::Txn((0..400).map(key).collect())))
+        .await
+        .unwrap();
+    for _ in 0..50 {
+        put(&nodes[0], "k0").await;
+    }
+    let made = until(&nodes[0], "a snapshot", |status| status.snapshot.is_some()).await;
+    assert!(made.snapshot.unwrap().0 >= 49, "{made:?}");
 }
 
 #[tokio::test]

@@ -1,0 +1,44 @@
+//! Decides when to make a snapshot, after which openraft shortens the log.
+//!
+//! A snapshot writes the whole state. With a fixed number of entries between two snapshots, each
+//! write would cost more as the state grows. So a large state waits for more entries.
+
+use std::sync::Arc;
+
+use openraft::async_runtime::WatchReceiver;
+
+use super::machine::{Machine, Published};
+use super::type_config::{LogId, TypeConfig};
+
+/// The most keys that snapshots write for each log entry. With 400,000 keys a snapshot is made
+/// every 50,000 entries. A smaller number would make the log longer and a restart slower.
+const KEYS_PER_ENTRY: u64 = 8;
+
+/// Triggers snapshots until raft stops. `threshold` is the least number of entries between two.
+pub(super) async fn run(
+    raft: openraft::Raft<TypeConfig, Machine>,
+    published: Arc<Published>,
+    threshold: u64,
+) -> Option<()> {
+    let count = |last: Option<LogId>| last.map_or(0, |id| id.index().saturating_add(1));
+    let mut metrics = raft.metrics();
+    let mut triggered = None;
+    loop {
+        let (applied, covered) = {
+            let now = metrics.borrow_watched();
+            (count(now.last_applied), count(now.snapshot))
+        };
+        let entries = applied.saturating_sub(covered);
+        // openraft ignores a trigger while it writes a snapshot. So the trigger is repeated when
+        // that snapshot is done, or after another `threshold` entries.
+        let round = Some((covered, entries / threshold));
+        if triggered != round
+            && entries >= threshold
+            && entries.saturating_mul(KEYS_PER_ENTRY) >= published.key_count()
+        {
+            triggered = round;
+            raft.trigger().snapshot().await.ok()?;
+        }
+        metrics.changed().await.ok()?;
+    }
+}
