@@ -27,12 +27,16 @@ use super::rules::Rules;
 use super::squeeze;
 use super::ui::Page;
 use crate::services::Services;
+use crate::types::Announcement;
 
 /// What the endpoints need to answer requests.
 #[derive(Clone)]
 pub(super) struct Behind {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
+    /// What the agent announced at its start. Use it for the name and the datacenter, which never
+    /// change: [`Node::own`] also describes every setting, which costs more than most requests.
+    pub(super) own: Arc<Announcement>,
     /// Held while a filter expression is evaluated, so that many of them cannot use all processors.
     pub(super) filtering: Arc<Mutex<()>>,
     /// Held while a snapshot is restored.
@@ -100,10 +104,12 @@ impl Behind {
 
 /// The API of an agent. `stopping` is cancelled when the agent is about to stop.
 pub(super) fn router(node: Arc<dyn Node>, stopping: CancellationToken) -> Router {
-    let page = Arc::new(Page::new(&node.ui(), node.own().says.datacenter.as_str()));
+    let own = Arc::new(node.own().says);
+    let page = Arc::new(Page::new(&node.ui(), own.datacenter.as_str()));
     let behind = Behind {
         rules: Arc::new(Rules::new(node.http())),
         node,
+        own,
         filtering: Arc::default(),
         restoring: Arc::default(),
         cache: Arc::default(),
@@ -210,7 +216,7 @@ fn check(endpoint: &Endpoint, behind: &Behind, ask: &Ask) -> Result<(), Refusal>
         .filled("datacenter")
         .or_else(|| ask.params.filled("dc"));
     match datacenter {
-        Some(name) if endpoint.is_routed && behind.node.own().says.datacenter.as_str() != name => {
+        Some(name) if endpoint.is_routed && behind.own.datacenter.as_str() != name => {
             Err(Refusal::failed("No path to datacenter"))
         }
         _ => Ok(()),

@@ -103,7 +103,7 @@ pub(super) async fn arrange<T: Serialize>(
     if let Some(near) = ask.params.filled("near")
         && behind.node.coordinate().is_some()
     {
-        let own = behind.node.own().says.name;
+        let own = behind.own.name.clone();
         let near = if near == "_agent" { own.as_str() } else { near };
         let coordinates = coordinates(behind).await?;
         sort_by_distance(&mut items, near, &coordinates, node_of);

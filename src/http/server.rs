@@ -31,8 +31,8 @@ use super::node::Node;
 use crate::host::{Refused, descriptor_share};
 
 /// The most connections, and at most a third of the file descriptors. Further ones are closed.
-/// Chosen: ten clients at their limit.
-const CONNECTIONS_MAX: usize = 2_000;
+/// Chosen: a blocking query holds a connection, and proxies watch thousands of services.
+const CONNECTIONS_MAX: usize = 50_000;
 
 /// The longest request line with headers, in bytes. Chosen: a long key with escapes fits.
 const HEAD_BYTES_MAX: usize = 64 * 1024;

@@ -17,9 +17,9 @@ pub struct Limits {
     /// Never more than a third of the file descriptors that the process may hold.
     pub connections: usize,
     /// Requests running at once for one connection; the next one is answered "busy". Default
-    /// 4,096, since a client agent forwards every blocking query over one connection.
+    /// 65,536, since a client agent forwards every blocking query over one connection.
     pub running: usize,
-    /// Requests running at once for all connections. Default 16,384.
+    /// Requests running at once for all connections. Default 262,144.
     pub running_total: usize,
     /// Payload bytes of the requests running for one connection; above it no more is read until
     /// one ends. Default 128 MiB: two frames of the largest size.
@@ -50,8 +50,8 @@ impl Default for Limits {
         Self {
             payload_bytes: 64 << 20,
             connections: descriptor_share().min(4_096),
-            running: 4_096,
-            running_total: 16_384,
+            running: 65_536,
+            running_total: 262_144,
             running_bytes: 128 << 20,
             unsent_bytes: 1 << 20,
             queued: 1_024,

@@ -181,7 +181,7 @@ fn health(
     };
     let own: Vec<CheckEntry> = checks.iter().filter(counts).cloned().collect();
     let word = Word::of(&own);
-    let datacenter = behind.node.own().says.datacenter;
+    let datacenter = behind.own.datacenter.clone();
     let service = AgentServiceJson::new(service, datacenter.as_str());
     let shown = own.iter().map(CheckJson::from).collect();
     (word, ServiceHealthJson::new(word, service, shown))

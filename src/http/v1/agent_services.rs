@@ -22,7 +22,7 @@ pub(in crate::http) fn services(
     ask: Ask,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let datacenter = behind.node.own().says.datacenter;
+        let datacenter = behind.own.datacenter.clone();
         let services = behind.services()?.services();
         let services = services.values();
         let shown = services.map(|service| AgentServiceJson::new(service, datacenter.as_str()));
@@ -41,7 +41,7 @@ pub(in crate::http) fn service(
     ask: Ask,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let datacenter = behind.node.own().says.datacenter;
+        let datacenter = behind.own.datacenter.clone();
         let services = behind.services()?;
         let known = ask.params.filled("hash").map(str::to_owned);
         let look = || {

@@ -20,7 +20,7 @@ type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 /// The list of datacenters, which has only this agent's.
 pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
     async move {
-        let own = behind.node.own().says.datacenter;
+        let own = behind.own.datacenter.clone();
         Reply::json(&ask.params, &[own.as_str()])
     }
     .boxed()
@@ -30,7 +30,7 @@ pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
 pub(in crate::http) fn register(behind: Behind, ask: Ask) -> Served {
     async move {
         let params = ask.params.clone();
-        let own = behind.node.own().says.datacenter;
+        let own = behind.own.datacenter.clone();
         let registration = registration(ask.into_object().await?, own.as_str())?;
         if registration.node.datacenter != own.as_str() {
             return Err(Refusal::failed("No path to datacenter"));
@@ -47,7 +47,7 @@ pub(in crate::http) fn deregister(behind: Behind, ask: Ask) -> Served {
         let params = ask.params.clone();
         let mut body = ask.into_object().await?;
         let named = |text: String| Some(text).filter(|text| !text.is_empty());
-        let own = behind.node.own().says.datacenter;
+        let own = behind.own.datacenter.clone();
         if named(body.text("Datacenter")?).is_some_and(|name| name != own.as_str()) {
             return Err(Refusal::failed("No path to datacenter"));
         }

@@ -88,7 +88,7 @@ pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
     async move {
         check_enabled(&behind)?;
         let stored = listing::coordinates(&behind).await?;
-        let datacenter = behind.node.own().says.datacenter;
+        let datacenter = behind.own.datacenter.clone();
         let members = behind.node.members();
         let servers = members
             .iter()

@@ -113,7 +113,7 @@ pub(in crate::http) fn list(
             min_index: None,
             ..asked.clone()
         };
-        let (node, until) = (behind.node.own().says.name, Instant::now() + asked.wait);
+        let (node, until) = (behind.own.name.clone(), Instant::now() + asked.wait);
         loop {
             let waited_at = read.min_index;
             let found = behind.clone().read(read).await?;

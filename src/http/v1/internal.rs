@@ -45,7 +45,7 @@ struct NodeJson {
 /// Every service, with the number of its instances in each state.
 pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
     async move {
-        let datacenter = behind.node.own().says.datacenter.to_string();
+        let datacenter = behind.own.datacenter.to_string();
         let query = Query::Services {
             node_meta: ask.params.node_meta(),
         };

@@ -19,7 +19,7 @@ type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 pub(in crate::http) fn create(behind: Behind, ask: Ask) -> Served {
     async move {
         let params = ask.params.clone();
-        let own = behind.node.own().says.name;
+        let own = behind.own.name.clone();
         let id = SessionId::random(rand::random());
         let session = catalog_body::session(ask.into_object().await?, own.as_str(), id)?;
         let begun = write(&behind, Command::BeginSession(session)).await;

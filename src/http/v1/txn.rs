@@ -27,7 +27,7 @@ pub(in crate::http) fn serve(
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let params = ask.params.clone();
-        let datacenter = behind.node.own().says.datacenter;
+        let datacenter = behind.own.datacenter.clone();
         let config = &behind.rules.config;
         // As in Consul: if a single value may be longer, so may a transaction.
         let bound = Bound {

@@ -39,7 +39,7 @@ pub(in crate::http) fn usage(
     ask: Ask,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let datacenter = behind.node.own().says.datacenter;
+        let datacenter = behind.own.datacenter.clone();
         let mut read = ask.params.read(Query::Nodes, ask.draw)?;
         read.min_index = None;
         let Answer::Nodes(nodes) = behind.node.read(read).await?.answer else {
