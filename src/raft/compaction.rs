@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use openraft::async_runtime::WatchReceiver;
 
+use super::RaftConfig;
 use super::machine::{Machine, Published};
 use super::type_config::{LogId, TypeConfig};
 
@@ -14,12 +15,13 @@ use super::type_config::{LogId, TypeConfig};
 /// every 50,000 entries. A smaller number would make the log longer and a restart slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
-/// Triggers snapshots until raft stops. `threshold` is the least number of entries between two.
+/// Triggers snapshots until raft stops.
 pub(super) async fn run(
     raft: openraft::Raft<TypeConfig, Machine>,
     published: Arc<Published>,
-    threshold: u64,
+    config: RaftConfig,
 ) -> Option<()> {
+    let threshold = config.snapshot_threshold;
     let count = |last: Option<LogId>| last.map_or(0, |id| id.index().saturating_add(1));
     let mut metrics = raft.metrics();
     let mut triggered = None;

@@ -58,6 +58,7 @@ pub(super) struct Inner {
     inbox: Arc<Inbox>,
     published: Arc<Published>,
     book: Arc<AddressBook>,
+    leader_changes: watch::Receiver<()>,
     /// The term whose leadership this node gave away, plus one; 0 for none. See [`lease`].
     barred: AtomicU64,
     pub(super) stopping: AtomicBool,
@@ -124,13 +125,13 @@ impl Raft {
             timers,
         };
         tokio::spawn(pace.run());
-        let threshold = config.snapshot_threshold;
-        tokio::spawn(compaction::run(
-            raft.clone(),
-            Arc::clone(&published),
-            threshold,
-        ));
+        let compacting = compaction::run(raft.clone(), Arc::clone(&published), config);
+        tokio::spawn(compacting);
+        let (signal, leader_changes) = watch::channel(());
+        let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers.silence());
+        tokio::spawn(status.signal_leaders(signal));
         let inner = Inner {
+            leader_changes,
             inbox,
             metrics: raft.metrics(),
             raft,
@@ -312,6 +313,14 @@ impl Raft {
     pub fn watch_status(&self) -> StatusWatch {
         let (inbox, silence) = (&self.inner.inbox, self.inner.timers.silence());
         StatusWatch::new(&self.inner.raft, Arc::clone(inbox), silence)
+    }
+
+    /// Signals changes of the leader after this call. Every forwarded read waits for one, and
+    /// [`Self::watch_status`] would wake all of them at each heartbeat and each write.
+    pub(crate) fn leader_changes(&self) -> watch::Receiver<()> {
+        let mut changes = self.inner.leader_changes.clone();
+        changes.mark_unchanged();
+        changes
     }
 
     /// Time between two heartbeats of a leader.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::Fatal;
 use openraft::{Instant, RaftMetrics};
+use tokio::sync::watch;
 
 use super::RaftError;
 use super::error::words;
@@ -214,6 +215,15 @@ impl StatusWatch {
                 return Ok(status);
             }
             self.changed().await?;
+        }
+    }
+
+    /// Signals every change of the leader until raft stops.
+    pub(super) async fn signal_leaders(mut self, changes: watch::Sender<()>) {
+        let mut known = None;
+        while let Ok(status) = self.wait_for(|status| status.leader != known).await {
+            known = status.leader;
+            changes.send_replace(());
         }
     }
 }

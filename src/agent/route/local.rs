@@ -92,9 +92,8 @@ impl Local {
 
     /// Returns once the leader differs from `from`.
     pub(crate) async fn leader_changed(&self, from: Option<SocketAddr>) {
-        let mut watch = self.raft.watch_status();
-        let leader = |status: &Status| status.leader.as_ref().map(|(_, peer)| peer.rpc_addr);
-        let _changed_or_ended = watch.wait_for(|status| leader(status) != from).await;
+        let mut changes = self.raft.leader_changes();
+        while self.leader() == from && changes.changed().await.is_ok() {}
     }
 
     /// Answers what this server can answer, and `NotLeader` otherwise.
