@@ -99,6 +99,10 @@ herd *ARGS:
 life *ARGS:
     cargo bench {{small}} --bench life -- {{ARGS}}
 
+# Measure three servers under load: keys, services, DNS, blocking queries, memory: just load 3 --beside PROGRAM
+load *ARGS:
+    cargo bench {{small}} --bench load -- {{ARGS}}
+
 # Measure the time from the repair of a fault until all agents are ready: just cure 3 --only port
 cure *ARGS:
     cargo bench {{small}} --bench cure -- {{ARGS}}

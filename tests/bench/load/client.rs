@@ -1,0 +1,147 @@
+//! Minimal HTTP and DNS clients. They share the processors with the servers, so a full client
+//! library would hide the difference between two servers.
+
+use std::cell::Cell;
+use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use hickory_proto::op::{Message, Query};
+use hickory_proto::rr::{Name, RecordType};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UdpSocket};
+
+/// Sends one request at a time, and panics unless it succeeds.
+pub(crate) trait Client {
+    async fn connect(agent: Ipv4Addr) -> Self;
+    async fn call(&mut self, request: &[u8]);
+}
+
+/// One HTTP/1.1 connection.
+pub(crate) struct Http {
+    stream: TcpStream,
+    answer: Vec<u8>,
+}
+
+impl Http {
+    pub(crate) fn request(method: &str, path: &str, body: &str) -> Vec<u8> {
+        let length = body.len();
+        format!(
+            "{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}"
+        )
+        .into_bytes()
+    }
+
+    pub(crate) async fn send(&mut self, request: &[u8]) {
+        self.stream.write_all(request).await.unwrap();
+    }
+
+    /// Reads one answer, which must have this status.
+    pub(crate) async fn receive(&mut self, status: &str) {
+        self.answer.clear();
+        while !self.is_complete() {
+            let read = self.stream.read_buf(&mut self.answer).await.unwrap();
+            assert_ne!(read, 0, "the agent closed the connection");
+        }
+        let answer = self.text();
+        assert_eq!(answer.split(' ').nth(1), Some(status), "{answer}");
+    }
+
+    /// A numeric header of the last answer; `name` includes the colon and the space.
+    pub(crate) fn header(&self, name: &str) -> Option<usize> {
+        let mut lines = self.text().lines();
+        lines.find_map(|line| line.strip_prefix(name)?.parse().ok())
+    }
+
+    fn text(&self) -> &str {
+        str::from_utf8(&self.answer).unwrap()
+    }
+
+    fn is_complete(&self) -> bool {
+        let Some((_, body)) = self.text().split_once("\r\n\r\n") else {
+            return false;
+        };
+        match self.header("Content-Length: ") {
+            Some(length) => body.len() >= length,
+            None => body.ends_with("0\r\n\r\n"),
+        }
+    }
+}
+
+impl Client for Http {
+    async fn connect(agent: Ipv4Addr) -> Self {
+        let stream = TcpStream::connect((agent, 8500)).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let answer = Vec::with_capacity(1024);
+        Self { stream, answer }
+    }
+
+    async fn call(&mut self, request: &[u8]) {
+        self.send(request).await;
+        self.receive("200").await;
+    }
+}
+
+/// One UDP socket.
+pub(crate) struct Dns(UdpSocket);
+
+impl Dns {
+    /// A query for the addresses of a name.
+    pub(crate) fn request(name: &str) -> Vec<u8> {
+        let mut message = Message::query();
+        message.add_query(Query::query(Name::from_ascii(name).unwrap(), RecordType::A));
+        message.to_vec().unwrap()
+    }
+}
+
+impl Client for Dns {
+    async fn connect(agent: Ipv4Addr) -> Self {
+        let socket = UdpSocket::bind((agent, 0)).await.unwrap();
+        socket.connect((agent, 8600)).await.unwrap();
+        Self(socket)
+    }
+
+    async fn call(&mut self, request: &[u8]) {
+        let mut answer = [0; 512];
+        self.0.send(request).await.unwrap();
+        let received = tokio::time::timeout(Duration::from_secs(10), self.0.recv(&mut answer));
+        received.await.unwrap().unwrap();
+        assert_ne!(answer[6..8], [0, 0], "the answer has no records");
+    }
+}
+
+/// The result of [`drive`].
+pub(crate) struct Load {
+    pub(crate) per_second: f64,
+    pub(crate) p99_ms: f64,
+}
+
+/// Sends requests over several connections. `request` gets the number of the request and the time
+/// since the first one, and returns `None` to end the load.
+pub(crate) async fn drive<C: Client>(
+    agent: Ipv4Addr,
+    connections: usize,
+    request: impl Fn(u32, Duration) -> Option<Vec<u8>>,
+) -> Load {
+    let mut clients = join_all((0..connections).map(|_| C::connect(agent))).await;
+    let (sent, began) = (Cell::new(0), Instant::now());
+    let send_all = async |client: &mut C| {
+        let mut latencies = Vec::new();
+        while let Some(request) = request(sent.get(), began.elapsed()) {
+            sent.set(sent.get() + 1);
+            let asked = Instant::now();
+            client.call(&request).await;
+            latencies.push(millis_since(asked));
+        }
+        latencies
+    };
+    let latencies = join_all(clients.iter_mut().map(|client| send_all(client))).await;
+    Load {
+        per_second: f64::from(sent.get()) / began.elapsed().as_secs_f64(),
+        p99_ms: crate::rows::quantile(&latencies.concat(), 0.99),
+    }
+}
+
+pub(crate) fn millis_since(instant: Instant) -> f64 {
+    instant.elapsed().as_secs_f64() * 1e3
+}

@@ -1,0 +1,263 @@
+//! Three servers under load: keys, services, DNS, blocking queries, and the memory that they take.
+//!
+//! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` measure a
+//! second program in turns with ours, as in the benchmark `life`. `--only keys` and `--only
+//! services` run one half.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    reason = "a benchmark prints, and panics after an unexpected result"
+)]
+
+mod client;
+#[path = "../rows.rs"]
+#[expect(dead_code, reason = "other benches use more of it than this one")]
+mod rows;
+#[path = "../../support/mod.rs"]
+#[expect(
+    dead_code,
+    unused_imports,
+    reason = "the tests use more of it than the bench"
+)]
+mod support;
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use client::{Client as _, Dns, Http, drive, millis_since};
+use rows::{Wish, median, quantile, until};
+use serde_json::{Value, json};
+use support::{Agent, OURS, World};
+
+/// How long each rate is measured.
+const WINDOW: Duration = Duration::from_secs(3);
+const CONNECTIONS: usize = 64;
+const FEW_KEYS: u32 = 40_000;
+const MANY_KEYS: u32 = 400_000;
+/// Keys that one transaction writes while the store is filled.
+const TXN_KEYS: u32 = 50;
+/// Service instances, each with one check; also the number of blocking queries.
+const INSTANCES: u32 = 10_000;
+const SERVICE_NAMES: u32 = 1_000;
+/// Blocking queries that are woken one by one.
+const WOKEN_ALONE: u32 = 300;
+
+/// The named figures of one run, in the order of the table.
+type Figures = Vec<(String, f64)>;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    quorate::host::raise_descriptor_limit();
+    let wish = Wish::of_command_line(3);
+    let (mut ours, mut beside) = (Vec::new(), Vec::new());
+    println!("before: {}", rows::load());
+    for run in 1..=wish.runs {
+        println!("run {run} of {}", wish.runs);
+        ours.push(measure(&wish, OURS, None).await);
+        if let Some(program) = &wish.beside {
+            beside.push(measure(&wish, program, wish.with.as_deref()).await);
+        }
+    }
+    println!("| work | Quorate | beside | ratio |\n|---|---|---|---|");
+    for (row, (what, _)) in ours[0].iter().enumerate() {
+        let of = |runs: &[Figures]| median(&Vec::from_iter(runs.iter().map(|run| run[row].1)));
+        let (our, other) = (of(&ours), of(&beside));
+        let digits = usize::from(our < 100.0);
+        if beside.is_empty() {
+            println!("| {what} | {our:.digits$} | | |");
+        } else {
+            let ratio = our / other;
+            println!("| {what} | {our:.digits$} | {other:.digits$} | {ratio:.2} |");
+        }
+    }
+}
+
+async fn measure(wish: &Wish, program: &str, flag: Option<&str>) -> Figures {
+    let mut figures = Figures::new();
+    if wish.takes("keys") {
+        let cluster = Cluster::start(program, flag).await;
+        let empty = cluster.resident_mib();
+        cluster.fill(0..FEW_KEYS).await;
+        figures.extend(cluster.keys(FEW_KEYS).await);
+        cluster.fill(FEW_KEYS..MANY_KEYS).await;
+        let bytes = (cluster.resident_mib() - empty) * 1024.0 * 1024.0;
+        figures.extend(cluster.keys(MANY_KEYS).await);
+        let per_key = bytes / f64::from(MANY_KEYS);
+        figures.push(("memory per key of 100 bytes, bytes".into(), per_key));
+    }
+    if wish.takes("services") {
+        let cluster = Cluster::start(program, flag).await;
+        figures.extend(cluster.services().await);
+        figures.extend(cluster.blocking_queries().await);
+    }
+    figures
+}
+
+struct Cluster {
+    /// The leader is the first.
+    servers: Vec<Agent>,
+    _world: World,
+}
+
+impl Cluster {
+    async fn start(program: &str, flag: Option<&str>) -> Self {
+        let world = World::of(program);
+        let mut flags = vec!["-hcl=limits { http_max_conns_per_client = 20000 }"];
+        flags.extend(flag);
+        let mut servers = world.servers(3, &flags);
+        for server in &servers {
+            let writes = || async { server.try_put("/v1/kv/bench", "x").await == Some(200) };
+            until("a write", Instant::now(), writes).await;
+        }
+        let leader = servers[0].led().await;
+        servers.sort_by_key(|server| leader != format!("{}:8300", server.addr()));
+        Self {
+            servers,
+            _world: world,
+        }
+    }
+
+    /// The mean resident memory of the servers.
+    fn resident_mib(&self) -> f64 {
+        let kib: u64 = self.servers.iter().map(Agent::resident_kib).sum();
+        f64::from(u32::try_from(kib).unwrap()) / 3.0 / 1024.0
+    }
+
+    async fn fill(&self, keys: Range<u32>) {
+        let value = BASE64_STANDARD.encode([b'x'; 100]);
+        let set = |n| json!({"KV": {"Verb": "set", "Key": key(n), "Value": value}});
+        drive::<Http>(self.servers[0].addr(), 8, |n, _| {
+            let first = keys.start + n * TXN_KEYS;
+            let body: Value = (first..first + TXN_KEYS).map(set).collect();
+            (first < keys.end).then(|| Http::request("PUT", "/v1/txn", &body.to_string()))
+        })
+        .await;
+    }
+
+    /// Overwrites and reads random keys of those that exist.
+    async fn keys(&self, keys: u32) -> Figures {
+        let (leader, follower) = (self.servers[0].addr(), self.servers[1].addr());
+        let path = |mode| format!("/v1/kv/{}{mode}", key(rand::random_range(0..keys)));
+        let put = |n, time| {
+            (time < WINDOW).then(|| Http::request("PUT", &path(""), &format!("{n:0100}")))
+        };
+        let few = drive::<Http>(leader, 2, put).await;
+        let many = drive::<Http>(leader, CONNECTIONS, put).await;
+        let mut figures = vec![
+            ("PUT/s, 2 connections", few.per_second),
+            ("PUT/s", many.per_second),
+            ("PUT, p99, ms", many.p99_ms),
+        ];
+        for (what, agent, mode) in [
+            ("GET/s at the leader", leader, ""),
+            ("GET/s at a follower", follower, ""),
+            ("GET/s at a follower, consistent", follower, "?consistent"),
+            ("GET/s at a follower, stale", follower, "?stale"),
+        ] {
+            let get = |_, time| (time < WINDOW).then(|| Http::request("GET", &path(mode), ""));
+            figures.push((
+                what,
+                drive::<Http>(agent, CONNECTIONS, get).await.per_second,
+            ));
+        }
+        let named = |(what, value)| (format!("{keys} keys: {what}"), value);
+        figures.into_iter().map(named).collect()
+    }
+
+    /// Registers the instances, ten to a node, and looks them up.
+    async fn services(&self) -> Figures {
+        let (leader, follower) = (self.servers[0].addr(), self.servers[1].addr());
+        let register = |n, _| {
+            let (node, name) = (n / 10, service(n));
+            let body = json!({
+                "Node": format!("node-{node}"),
+                "Address": format!("127.1.{}.{}", node / 250, node % 250 + 1),
+                "Service": {"ID": name, "Service": name, "Port": 8080, "Tags": ["v1"]},
+                "Check": {"CheckID": name, "Name": "up", "ServiceID": name, "Status": "passing"},
+            });
+            (n < INSTANCES).then(|| Http::request("PUT", "/v1/catalog/register", &body.to_string()))
+        };
+        let registered = drive::<Http>(leader, CONNECTIONS, register).await;
+        let memory = self.resident_mib();
+        let health = |n, time| {
+            let path = format!("/v1/health/service/{}?passing&stale", service(n));
+            (time < WINDOW).then(|| Http::request("GET", &path, ""))
+        };
+        let health = drive::<Http>(follower, CONNECTIONS, health).await;
+        let resolve = |n, time| {
+            (time < WINDOW).then(|| Dns::request(&format!("{}.service.consul.", service(n))))
+        };
+        let resolved = drive::<Dns>(follower, CONNECTIONS, resolve).await;
+        vec![
+            (
+                "10000 services: registrations/s".into(),
+                registered.per_second,
+            ),
+            ("10000 services: memory of a server, MiB".into(), memory),
+            ("10000 services: health queries/s".into(), health.per_second),
+            ("10000 services: DNS queries/s".into(), resolved.per_second),
+        ]
+    }
+
+    /// Opens a blocking query for each of many keys, a third at each server. Then changes some of
+    /// the keys one by one, and deletes all in one write. Times count from sending the write.
+    async fn blocking_queries(&self) -> Figures {
+        self.fill(0..INSTANCES).await;
+        let mut waiting = Vec::new();
+        for (n, server) in (0..INSTANCES).zip(self.servers.iter().cycle()) {
+            let path = format!("/v1/kv/{}", key(n));
+            let mut reader = Http::connect(server.addr()).await;
+            reader.call(&Http::request("GET", &path, "")).await;
+            block(&mut reader, &path).await;
+            waiting.push((reader, path));
+        }
+        let memory = self.resident_mib();
+        let mut writer = Http::connect(self.servers[0].addr()).await;
+        let mut alone = Vec::new();
+        for (_, (reader, path)) in (0..WOKEN_ALONE).zip(&mut waiting) {
+            let written = Instant::now();
+            writer.call(&Http::request("PUT", path, "new")).await;
+            reader.receive("200").await;
+            alone.push(millis_since(written));
+            block(reader, path).await;
+        }
+        let written = Instant::now();
+        writer
+            .call(&Http::request("DELETE", "/v1/kv/load/?recurse", ""))
+            .await;
+        for (reader, _) in &mut waiting {
+            reader.receive("404").await;
+        }
+        let all = millis_since(written);
+        vec![
+            (
+                "10000 blocking queries: memory of a server, MiB".into(),
+                memory,
+            ),
+            (
+                "10000 blocking queries: one wakes, p99, ms".into(),
+                quantile(&alone, 0.99),
+            ),
+            ("10000 blocking queries: all wake, ms".into(), all),
+        ]
+    }
+}
+
+/// Asks for the next change after the reader's last answer.
+async fn block(reader: &mut Http, path: &str) {
+    let index = reader.header("X-Consul-Index: ").unwrap();
+    let path = format!("{path}?index={index}");
+    reader.send(&Http::request("GET", &path, "")).await;
+}
+
+fn key(n: u32) -> String {
+    format!("load/{n:08}")
+}
+
+fn service(n: u32) -> String {
+    format!("web-{}", n % SERVICE_NAMES)
+}
