@@ -4,21 +4,21 @@
 //! A parameter that has a meaning in Consul but not here is refused and not ignored, because the
 //! answer would be wrong. Parameters that Consul ignores are ignored here too.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{ALLOW, VARY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderName, HeaderValue, Method, Response};
-use axum::routing::any;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::ask::{Ask, decode_path, is_printable};
 use super::cache::Cache;
+use super::door::Origin;
 use super::endpoints::{ENDPOINTS, Endpoint};
 use super::foreign::refuse_foreign;
 use super::node::{Consistency, Found, Node, Read};
@@ -31,34 +31,81 @@ use crate::types::Announcement;
 
 /// What the endpoints need to answer requests.
 #[derive(Clone)]
-pub(super) struct Behind {
+pub(super) struct Behind(Arc<Shared>);
+
+impl Deref for Behind {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
+/// The parts of [`Behind`], which all requests share.
+pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
     /// What the agent announced at its start. Use it for the name and the datacenter, which never
     /// change: [`Node::own`] also describes every setting, which costs more than most requests.
-    pub(super) own: Arc<Announcement>,
+    pub(super) own: Announcement,
     /// Held while a filter expression is evaluated, so that many of them cannot use all processors.
-    pub(super) filtering: Arc<Mutex<()>>,
+    pub(super) filtering: Mutex<()>,
     /// Held while a snapshot is restored.
     pub(super) restoring: Arc<Mutex<()>>,
     /// Answers for requests with `?cached`.
     pub(super) cache: Arc<Cache>,
     /// The settings of the API.
-    pub(super) rules: Arc<Rules>,
+    pub(super) rules: Rules,
+    page: Page,
     /// Cancelled when the agent is about to stop.
     stopping: CancellationToken,
 }
 
 impl Behind {
+    /// `stopping` is cancelled when the agent is about to stop.
+    pub(super) fn new(node: Arc<dyn Node>, stopping: CancellationToken) -> Self {
+        let own = node.own().says;
+        Self(Arc::new(Shared {
+            page: Page::new(&node.ui(), own.datacenter.as_str()),
+            rules: Rules::new(node.http()),
+            node,
+            own,
+            filtering: Mutex::default(),
+            restoring: Arc::default(),
+            cache: Arc::default(),
+            stopping,
+        }))
+    }
+
+    /// Answers a request, with the common headers, and compressed if the client accepts that.
+    pub(super) async fn answer(self, request: Request, origin: Origin) -> Response<Body> {
+        let is_packed = squeeze::is_taken(request.headers());
+        let mut answer = if let Some(endpoint) = endpoint_of(request.uri().path()) {
+            serve(endpoint, self.clone(), request, origin).await
+        } else {
+            let page = self.page.answer(&request);
+            page.unwrap_or_else(|| unknown(request.uri().path()))
+        };
+        self.rules.add_headers(&mut answer);
+        let answer = with_common_headers(answer);
+        if is_packed {
+            squeeze::squeeze(answer).await
+        } else {
+            answer
+        }
+    }
+
     /// Like [`Self::read`]. If the answer is older than the request allows, the leader is asked.
     pub(super) async fn read_within(
         self,
         read: Read,
         max_stale: Option<Duration>,
     ) -> Result<Found, Refusal> {
+        let Some(max) = max_stale.filter(|_| read.consistency == Consistency::Stale) else {
+            return self.read(read).await;
+        };
         let found = self.clone().read(read.clone()).await?;
-        let age = Duration::from_millis(found.last_contact_ms);
-        if read.consistency != Consistency::Stale || max_stale.is_none_or(|max| age <= max) {
+        if Duration::from_millis(found.last_contact_ms) <= max {
             return Ok(found);
         }
         self.read(Read {
@@ -67,12 +114,6 @@ impl Behind {
             ..read
         })
         .await
-    }
-
-    /// Waits for the agent, or returns early when it stops.
-    pub(super) async fn hold<T>(&self, awaited: impl Future<Output = T>) -> Result<T, Refusal> {
-        let awaited = self.stopping.run_until_cancelled(awaited).await;
-        awaited.ok_or_else(Refusal::stopping)
     }
 
     /// Answers a read. A blocking read ends early when the agent stops, so that the stop does not
@@ -102,44 +143,13 @@ impl Behind {
     }
 }
 
-/// The API of an agent. `stopping` is cancelled when the agent is about to stop.
-pub(super) fn router(node: Arc<dyn Node>, stopping: CancellationToken) -> Router {
-    let own = Arc::new(node.own().says);
-    let page = Arc::new(Page::new(&node.ui(), own.datacenter.as_str()));
-    let behind = Behind {
-        rules: Arc::new(Rules::new(node.http())),
-        node,
-        own,
-        filtering: Arc::default(),
-        restoring: Arc::default(),
-        cache: Arc::default(),
-        stopping,
-    };
-    let rules = Arc::clone(&behind.rules);
-    let mut router = Router::new().fallback(move |request: Request| {
-        let answer = page.answer(&request);
-        let answer = answer.unwrap_or_else(|| unknown(request.uri().path()));
-        let is_packed = squeeze::is_taken(request.headers());
-        finish(answer, Arc::clone(&rules), is_packed)
+/// The endpoint for a path. If several match, the one with the longest path.
+fn endpoint_of(path: &str) -> Option<&'static Endpoint> {
+    let matching = ENDPOINTS.iter().filter(|endpoint| {
+        let rest = path.strip_prefix(endpoint.path);
+        rest.is_some_and(|rest| rest.is_empty() || endpoint.path.ends_with('/'))
     });
-    for endpoint in ENDPOINTS {
-        let behind = behind.clone();
-        let route = any(move |request: Request| {
-            let behind = behind.clone();
-            async move {
-                let (rules, is_packed) = (
-                    Arc::clone(&behind.rules),
-                    squeeze::is_taken(request.headers()),
-                );
-                finish(serve(endpoint, behind, request).await, rules, is_packed).await
-            }
-        });
-        if endpoint.path.ends_with('/') {
-            router = router.route(&format!("{}{{*rest}}", endpoint.path), route.clone());
-        }
-        router = router.route(endpoint.path, route);
-    }
-    router
+    matching.max_by_key(|endpoint| endpoint.path.len())
 }
 
 /// The answer for an unknown path.
@@ -154,18 +164,12 @@ fn unknown(path: &str) -> Response<Body> {
     Refusal::not_found(text).into_response()
 }
 
-/// Adds the common headers to an answer, and compresses it if the client accepts that.
-async fn finish(mut answer: Response<Body>, rules: Arc<Rules>, is_packed: bool) -> Response<Body> {
-    rules.add_headers(&mut answer);
-    let answer = with_common_headers(answer);
-    if is_packed {
-        squeeze::squeeze(answer).await
-    } else {
-        answer
-    }
-}
-
-async fn serve(endpoint: &Endpoint, behind: Behind, request: Request) -> Response<Body> {
+async fn serve(
+    endpoint: &Endpoint,
+    behind: Behind,
+    request: Request,
+    origin: Origin,
+) -> Response<Body> {
     let Some(path) = decode_path(request.uri().path()).filter(|path| is_printable(path)) else {
         return Refusal::bad("").into_response();
     };
@@ -179,7 +183,6 @@ async fn serve(endpoint: &Endpoint, behind: Behind, request: Request) -> Respons
         let text = format!("method {} not allowed", request.method());
         return with_allow(endpoint, Refusal::not_allowed(text).into_response());
     }
-    let origin = request.extensions().get().copied();
     let may_write = behind.rules.check_write(request.method(), origin);
     let refused = may_write.and_then(|()| refuse_foreign(request.method(), request.headers()));
     if let Err(refusal) = refused {
@@ -264,9 +267,9 @@ fn with_allow(endpoint: &Endpoint, mut response: Response<Body>) -> Response<Bod
 
 /// Adds the headers of every answer. There are no ACLs, so everything is allowed.
 fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
-    let policy = HeaderName::from_static("x-consul-default-acl-policy");
+    const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
     let headers = response.headers_mut();
-    headers.insert(policy, HeaderValue::from_static("allow"));
+    headers.insert(POLICY, HeaderValue::from_static("allow"));
     // The operator's own headers may contain `Vary: Origin` already, so this one is added to them.
     headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     // A browser must not interpret stored values as web pages.

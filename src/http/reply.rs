@@ -25,6 +25,14 @@ const TEXT: HeaderValue = HeaderValue::from_static("text/plain");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 const X_CONSUL_REASON: HeaderName = HeaderName::from_static("x-consul-reason");
+const X_CONSUL_INDEX: HeaderName = HeaderName::from_static("x-consul-index");
+const X_CONSUL_KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
+const X_CONSUL_LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
+const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
+
+/// Initial sizes, with which the headers and the body of a small answer never have to grow.
+const HEADERS_USUAL: usize = 12;
+const BODY_BYTES_USUAL: usize = 512;
 
 /// A request that failed or was refused. The client sees the text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -230,7 +238,7 @@ impl Reply {
 
     /// 200 with JSON. With `?pretty`, it is indented by four spaces and ends with a newline.
     pub(super) fn json<T: Serialize + ?Sized>(params: &Params, value: &T) -> Result<Self, Refusal> {
-        let mut body = Vec::new();
+        let mut body = Vec::with_capacity(BODY_BYTES_USUAL);
         let written = if params.has("pretty") {
             let indent = PrettyFormatter::with_indent(b"    ");
             let written = value.serialize(&mut Serializer::with_formatter(&mut body, indent));
@@ -361,18 +369,12 @@ impl Reply {
             Consistency::Stale => "stale",
         };
         let known = if found.known_leader { "true" } else { "false" };
-        self.headers.extend(
-            [
-                ("x-consul-index", found.index.max(1).into()),
-                ("x-consul-knownleader", HeaderValue::from_static(known)),
-                ("x-consul-lastcontact", found.last_contact_ms.into()),
-                (
-                    "x-consul-effective-consistency",
-                    HeaderValue::from_static(effective),
-                ),
-            ]
-            .map(|(name, value)| (HeaderName::from_static(name), value)),
-        );
+        self.headers.extend([
+            (X_CONSUL_INDEX, found.index.max(1).into()),
+            (X_CONSUL_KNOWN_LEADER, HeaderValue::from_static(known)),
+            (X_CONSUL_LAST_CONTACT, found.last_contact_ms.into()),
+            (X_CONSUL_CONSISTENCY, HeaderValue::from_static(effective)),
+        ]);
         self
     }
 
@@ -380,6 +382,7 @@ impl Reply {
     pub(super) fn into_response(self) -> Response {
         let mut response = Response::new(self.stream.unwrap_or_else(|| self.body.into()));
         *response.status_mut() = self.status;
+        response.headers_mut().reserve(HEADERS_USUAL);
         response.headers_mut().extend(self.headers);
         response
     }

@@ -37,19 +37,14 @@ impl Rules {
     }
 
     /// Refuses a write from a network that may only read.
-    pub(super) fn check_write(
-        &self,
-        method: &Method,
-        origin: Option<Origin>,
-    ) -> Result<(), Refusal> {
+    pub(super) fn check_write(&self, method: &Method, origin: Origin) -> Result<(), Refusal> {
         let networks = &self.config.allow_write_from;
         if networks.is_empty() || method.is_safe() {
             return Ok(());
         }
         // On a socket for both IPv4 and IPv6, an IPv4 client's address is written as IPv6.
-        let from = origin.and_then(|origin| origin.0);
         let is_within = |from| networks.iter().any(|network| network.contains(&from));
-        if from.is_some_and(|from| is_within(from.to_canonical())) {
+        if origin.0.is_some_and(|from| is_within(from.to_canonical())) {
             Ok(())
         } else {
             Err(Refusal::forbidden("Access is restricted"))

@@ -11,13 +11,12 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Response};
+use futures_util::FutureExt as _;
 use hyper::server::conn::http1::Builder;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -26,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::door::{Door, Origin, Visitor};
-use super::endpoint;
+use super::endpoint::Behind;
 use super::node::Node;
 use crate::host::{Refused, descriptor_share};
 
@@ -72,8 +71,7 @@ pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future
 /// The API of one agent, with any number of listeners. Clones share its limits and stop together.
 #[derive(Clone)]
 pub struct Api {
-    node: Arc<dyn Node>,
-    router: Router,
+    behind: Behind,
     stopping: CancellationToken,
     slots: Arc<Semaphore>,
     clients: Arc<Clients>,
@@ -92,8 +90,7 @@ impl Api {
     pub fn new(node: Arc<dyn Node>) -> Self {
         let stopping = CancellationToken::new();
         Self {
-            router: endpoint::router(Arc::clone(&node), stopping.clone()),
-            node,
+            behind: Behind::new(node, stopping.clone()),
             stopping,
             slots: Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share()))),
             clients: Arc::default(),
@@ -167,7 +164,7 @@ impl Api {
                     (Visitor::Tcp(stream), None) => api.talk(stream, origin).await,
                     (Visitor::Unix(stream), None) => api.talk(stream, origin).await,
                     (visitor, Some(tls)) => {
-                        let within = api.node.http().handshake_within;
+                        let within = api.behind.node.http().handshake_within;
                         if let Some(stream) = visitor.seal(&tls, within).await {
                             api.talk(stream, origin).await;
                         }
@@ -190,7 +187,7 @@ impl Api {
         let Some(client) = origin.0 else {
             return Some((slot, None));
         };
-        let max = self.node.http().max_conns_per_client;
+        let max = self.behind.node.http().max_conns_per_client;
         let Some(seat) = Clients::seat(&self.clients, client, max) else {
             debug!(addr = %client, "http connection refused, too many from this address");
             if is_plain {
@@ -210,10 +207,9 @@ impl Api {
             .max_buf_size(HEAD_BYTES_MAX)
             // The header names are written as Go writes them, because scripts search for them.
             .title_case_headers(true);
-        let router = TowerToHyperService::new(self.router.clone());
-        let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
-            request.extensions_mut().insert(origin);
-            router.call(request)
+        let service = service_fn(|request: Request<hyper::body::Incoming>| {
+            let answer = self.behind.clone().answer(request.map(Body::new), origin);
+            answer.never_error()
         });
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
@@ -230,10 +226,7 @@ impl Api {
 
     /// Answers a request of the agent itself, without a connection.
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
-        let Ok(response) = TowerToHyperService::new(self.router.clone())
-            .call(request)
-            .await;
-        response
+        self.behind.clone().answer(request, Origin(None)).await
     }
 }
 

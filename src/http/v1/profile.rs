@@ -39,7 +39,7 @@ pub(in crate::http) fn serve(
                 }
                 let before = threads().map_err(unreadable)?;
                 behind
-                    .hold(tokio::time::sleep(Duration::from_secs(seconds)))
+                    .unless_stopping(tokio::time::sleep(Duration::from_secs(seconds)))
                     .await?;
                 let after = threads().map_err(unreadable)?;
                 let used = after.into_iter().map(|(id, (name, nanos))| {

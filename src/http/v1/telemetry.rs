@@ -36,7 +36,7 @@ pub(in crate::http) fn metrics(behind: Behind, ask: Ask) -> Served {
 /// One line of JSON now, and one after each interval.
 pub(in crate::http) fn metrics_stream(behind: Behind, _ask: Ask) -> Served {
     async move {
-        let start = (behind.clone().node, Duration::ZERO);
+        let start = (std::sync::Arc::clone(&behind.node), Duration::ZERO);
         let lines = stream::unfold(start, |(node, pause)| async move {
             tokio::time::sleep(pause).await;
             let line = format!("{}\n", Metrics::of(&*node).json(node.now_ms()));
@@ -69,6 +69,6 @@ pub(in crate::http) fn monitor(behind: Behind, ask: Ask) -> Served {
 
 /// A body that ends when the agent stops, so that the stop does not wait for its reader.
 fn endless(behind: Behind, lines: impl Stream<Item = String> + Send + 'static) -> Body {
-    let stopped = async move { behind.hold(std::future::pending::<()>()).await };
+    let stopped = async move { behind.unless_stopping(std::future::pending::<()>()).await };
     Body::from_stream(lines.take_until(stopped).map(Ok::<_, Infallible>))
 }

@@ -29,7 +29,9 @@ pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Resul
             if ask.params.filled("hash") != Some(&hash) || left.is_zero() {
                 return Ok(Reply::json(&ask.params, &shape)?.with_content_hash(&hash));
             }
-            let _changed_or_not = behind.hold(timeout(left.min(LOOK_EVERY), changed)).await?;
+            let _changed_or_not = behind
+                .unless_stopping(timeout(left.min(LOOK_EVERY), changed))
+                .await?;
         }
     }
     .boxed()
