@@ -21,13 +21,13 @@ use super::log::{Closed, Failure};
 use super::machine::{Machine, Published};
 use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Quorum, Transport};
 use super::pace::Pace;
-use super::status::{Metrics, Status, StatusWatch};
+use super::status::{Contact, Metrics, Status, StatusWatch};
 use super::stores::open_stores;
 use super::type_config::{Peer, Proposal, TypeConfig, packed_len};
 use super::watchers::Watch;
 use super::{RaftConfig, compaction, lease};
 use crate::host::Storage;
-use crate::state::{Applied, Command, Query, State};
+use crate::state::{Answer, Applied, Command, Query, State};
 use crate::types::RaftId;
 
 /// How long a leader waits for a quorum to confirm what it wrote. An election takes a fifth of
@@ -204,7 +204,7 @@ impl Raft {
         }
         self.await_lease().await;
         let applied = super::measure::write(&command);
-        let writing = Box::pin(self.inner.raft.client_write(Proposal(command)));
+        let writing = Box::pin(self.inner.raft.client_write(Proposal(command.into())));
         match timeout(CONFIRM_DEADLINE, writing).await {
             Ok(written) => Ok(written.inspect(|_| applied())?.data),
             Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),
@@ -215,6 +215,9 @@ impl Raft {
     /// for the next one. After two leases it returns anyway, and openraft rejects the write.
     pub(super) async fn await_lease(&self) {
         let lease = self.inner.timers.lease();
+        if !lease::is_over(&self.inner.metrics.borrow_watched(), lease) {
+            return;
+        }
         let mut metrics = self.inner.metrics.clone();
         let answered = async {
             while lease::is_over(&metrics.borrow_watched(), lease) {
@@ -223,7 +226,7 @@ impl Raft {
                 }
             }
         };
-        let _either_is_fine = timeout(lease * 2, answered).await;
+        let _either_is_fine = Box::pin(timeout(lease * 2, answered)).await;
     }
 
     /// Returns once [`Self::state`] is as fresh as asked: it holds every write that was
@@ -246,10 +249,9 @@ impl Raft {
             Freshness::Quorum => ReadPolicy::ReadIndex.into(),
         };
         let raft = &self.inner.raft;
-        let linearizer = raft
-            .get_read_linearizer(option.with_wait_timeout(patience))
-            .await?;
-        let ready = linearizer.try_await_ready(raft, Some(patience)).await;
+        let asking = raft.get_read_linearizer(option.with_wait_timeout(patience));
+        let linearizer = Box::pin(asking).await?;
+        let ready = Box::pin(linearizer.try_await_ready(raft, Some(patience))).await;
         match ready {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::NoQuorum),
@@ -313,6 +315,17 @@ impl Raft {
     pub fn watch_status(&self) -> StatusWatch {
         let (inbox, silence) = (&self.inner.inbox, self.inner.timers.silence());
         StatusWatch::new(&self.inner.raft, Arc::clone(inbox), silence)
+    }
+
+    /// The leader and the last contact with it.
+    pub(crate) fn contact(&self) -> Contact {
+        let metrics = self.inner.metrics.borrow_watched();
+        Contact::new(&metrics, &self.inner.inbox, self.inner.timers.silence())
+    }
+
+    /// Answers a query from [`Self::state`], without cloning the state.
+    pub(crate) fn query(&self, query: &Query) -> (u64, Answer) {
+        self.inner.published.query(query)
     }
 
     /// Signals changes of the leader after this call. Every forwarded read waits for one, and

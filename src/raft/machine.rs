@@ -17,7 +17,7 @@ use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
 use super::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::watchers::{Watch, Watchers};
-use crate::state::{Applied, Changes, Command, Query, State};
+use crate::state::{Answer, Applied, Changes, Command, Query, State};
 
 /// Entries that are applied before the state is published and their writers are answered. Bounds
 /// how long the first entry of a large batch waits for the last.
@@ -51,6 +51,10 @@ impl Published {
     /// Whether a key may not be locked yet, because the session that held its lock ended.
     pub(super) fn is_lock_delayed(&self, key: &str) -> bool {
         self.lock_delays.holds(key)
+    }
+
+    pub(super) fn query(&self, query: &Query) -> (u64, Answer) {
+        self.state.load().query(query)
     }
 
     /// The number of keys in the published state.
@@ -104,7 +108,7 @@ impl Machine {
         self.applied = Some(entry.log_id);
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
-            EntryPayload::Normal(proposal) if matches!(proposal.0, Command::Restore { .. }) => {
+            EntryPayload::Normal(proposal) if matches!(*proposal.0, Command::Restore { .. }) => {
                 // Reading a large state on the runtime's threads would delay heartbeats.
                 let (mut state, mut noted) = (Box::new(self.state.clone()), changes.clone());
                 let work = move || {

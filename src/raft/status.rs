@@ -1,5 +1,6 @@
 //! Raft's status as plain values.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -97,19 +98,6 @@ impl Status {
         self.state == ServerState::Leader
     }
 
-    /// Whether this node recently heard from the leader or, if it leads, from a quorum.
-    fn is_led(&self, silence: Duration) -> bool {
-        let is_fresh = |ago: Option<Duration>| ago.is_some_and(|ago| ago <= silence);
-        if !self.is_leader() {
-            return is_fresh(self.last_contact);
-        }
-        let answering = self
-            .voters()
-            .filter(|voter| voter.id == self.id || is_fresh(voter.last_answer))
-            .count();
-        answering.saturating_mul(2) > self.voters().count()
-    }
-
     /// One node of the configuration.
     pub fn peer(&self, id: RaftId) -> Option<&PeerStatus> {
         self.peers.iter().find(|peer| peer.id == id)
@@ -165,18 +153,13 @@ impl StatusWatch {
     /// The status now.
     pub fn status(&self) -> Status {
         let last_log = self.data.borrow_watched().last_log.as_ref().map(place);
-        let mut status = plain(&self.metrics.borrow_watched());
+        let metrics = self.metrics.borrow_watched();
+        let mut status = plain(&metrics);
         // The end of the log comes from the data metrics, which are a separate channel.
         status.last_log = last_log;
-        status.last_contact = if status.is_leader() {
-            Some(Duration::ZERO)
-        } else {
-            self.inbox.last_contact().map(|heard| heard.elapsed())
-        };
-        let is_disowned = !status.is_leader() && self.inbox.is_leader_alone();
-        if is_disowned || !status.is_led(self.silence) {
-            status.leader = None;
-        }
+        let contact = Contact::new(&metrics, &self.inbox, self.silence);
+        status.last_contact = contact.age;
+        status.leader = status.leader.filter(|_| contact.leader.is_some());
         status
     }
 
@@ -228,6 +211,40 @@ impl StatusWatch {
     }
 }
 
+/// The part of [`Status`] that every request needs. Reading it allocates almost nothing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Contact {
+    pub(crate) state: ServerState,
+    /// The address of [`Status::leader`].
+    pub(crate) leader: Option<SocketAddr>,
+    /// [`Status::last_contact`].
+    pub(crate) age: Option<Duration>,
+}
+
+impl Contact {
+    pub(super) fn new(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox, silence: Duration) -> Self {
+        let (state, membership) = (state(metrics), &metrics.membership_config);
+        let is_fresh = |age: Option<Duration>| age.is_some_and(|age| age <= silence);
+        let (age, is_led) = if state == ServerState::Leader {
+            let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
+            let (answering, all) = membership.voter_ids().fold((0, 0), |(answering, all), id| {
+                (answering + usize::from(answers(&id)), all + 1)
+            });
+            (Some(Duration::ZERO), answering * 2 > all)
+        } else {
+            let age = inbox.last_contact().map(|heard| heard.elapsed());
+            (age, is_fresh(age) && !inbox.is_leader_alone())
+        };
+        let leader = metrics.current_leader.filter(|_| is_led);
+        let leader = leader.and_then(|id| Some(membership.get_node(&id)?.rpc_addr));
+        Self { state, leader, age }
+    }
+}
+
+fn last_answer(metrics: &RaftMetrics<TypeConfig>, id: RaftId) -> Option<Duration> {
+    Some(metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?.elapsed())
+}
+
 fn plain(metrics: &RaftMetrics<TypeConfig>) -> Status {
     let membership = &metrics.membership_config;
     let leader = metrics.current_leader.and_then(|id| {
@@ -271,13 +288,12 @@ fn state(metrics: &RaftMetrics<TypeConfig>) -> ServerState {
 fn peers(metrics: &RaftMetrics<TypeConfig>) -> Vec<PeerStatus> {
     let configs = metrics.membership_config.get_joint_config();
     let matched = |id: &RaftId| Some(metrics.replication.as_ref()?.get(id)?.as_ref()?.index());
-    let answered = |id: &RaftId| Some(metrics.heartbeat.as_ref()?.get(id)?.as_ref()?.elapsed());
     let of = |(id, peer): (&RaftId, &Peer)| PeerStatus {
         id: *id,
         peer: peer.clone(),
         is_voter: configs.iter().any(|voters| voters.contains(id)),
         matched: matched(id),
-        last_answer: answered(id),
+        last_answer: last_answer(metrics, *id),
     };
     metrics.membership_config.nodes().map(of).collect()
 }

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +25,9 @@ pub struct Peer {
 }
 
 /// A command in the log. `Debug` and `Display` hide its contents, because openraft prints entries
-/// in its own log lines.
+/// in its own log lines. It is shared, because the log clones an entry for each of its readers.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Proposal(pub(super) Command);
+pub(super) struct Proposal(pub(super) Arc<Command>);
 
 impl fmt::Debug for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -66,7 +66,11 @@ impl Row {
 
     /// The key without the check for UTF-8, which would dominate a search.
     pub(super) fn key_bytes(&self) -> &[u8] {
-        postcard::from_bytes(&self.0).unwrap_or_default()
+        match &*self.0 {
+            // Postcard writes a length below 128 as one byte.
+            [length @ ..128, rest @ ..] => rest.get(..usize::from(*length)).unwrap_or_default(),
+            long => postcard::from_bytes(long).unwrap_or_default(),
+        }
     }
 
     pub(super) fn content(&self) -> Content<&[u8]> {

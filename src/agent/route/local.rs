@@ -19,7 +19,7 @@ use crate::http::{
     Archive, AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, RaftPeer,
     Read, SavedSnapshot,
 };
-use crate::raft::{Freshness, Raft, ReadError, Status, WriteError};
+use crate::raft::{Freshness, Raft, ReadError, ServerState, Status, WriteError};
 use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf, State};
 use crate::types::{NodeName, RaftId, SessionId};
 
@@ -81,7 +81,7 @@ impl Local {
 
     /// The leader's address, as this server knows it. It may be this server's own.
     pub(crate) fn leader(&self) -> Option<SocketAddr> {
-        self.raft.status().leader.map(|(_, peer)| peer.rpc_addr)
+        self.raft.contact().leader
     }
 
     /// Whether this server is in the raft configuration.
@@ -98,25 +98,28 @@ impl Local {
 
     /// Answers what this server can answer, and `NotLeader` otherwise.
     pub(crate) async fn answer(&self, request: &Request) -> Response {
+        // Large futures are boxed: every read would otherwise allocate and copy their space.
         match request {
-            Request::Write(command) => self.write(command.clone()).await,
+            Request::Write(command) => Box::pin(self.write(command.clone())).await,
             Request::Read(read) => self.read(read).await,
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
             Request::RaftConfiguration { stale } => self.configuration(*stale),
-            Request::RemovePeer(peer) => self.remove(peer, None).await,
+            Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await,
             Request::RemoveServer { peer, through } => {
-                self.remove(peer, Some(through.clone())).await
+                Box::pin(self.remove(peer, Some(through.clone()))).await
             }
             Request::Removal(raft_id) => self.removal(*raft_id),
             Request::Autopilot => self.autopilot(),
-            Request::SaveSnapshot(consistency) => self.save_snapshot(*consistency).await,
+            Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
             Request::SnapshotChunk(id) => {
                 let chunk = self.snapshots.next(*id).await;
                 chunk.map_or_else(Response::Failed, Response::SnapshotChunk)
             }
             Request::RenewSession(id) => self.renew(*id).await,
-            Request::TransferLeader(to) => voters::transfer(&self.raft, to.as_deref()).await,
+            Request::TransferLeader(to) => {
+                Box::pin(voters::transfer(&self.raft, to.as_deref())).await
+            }
             Request::Raft(_) | Request::Founding(_) | Request::Why => {
                 Response::Failed(NodeError::Invalid("not a request for the state".to_owned()))
             }
@@ -190,20 +193,27 @@ impl Local {
                     return response;
                 }
             }
-            None if !was_led(&self.raft.status()) => return Response::NotLeader,
+            // A server that never heard from a leader has no state, not even an old one.
+            None if self.raft.state_age().is_none() => return Response::NotLeader,
             None => {}
         }
-        let looking = self.stopping.run_until_cancelled(self.look(read));
+        if self.stopping.is_cancelled() {
+            return Response::NotLeader;
+        }
+        let Some(min) = read.min_index else {
+            return Response::Found(self.find(read));
+        };
+        let looking = Box::pin(self.stopping.run_until_cancelled(self.look(read, min)));
         let Some(found) = looking.await else {
             return Response::NotLeader;
         };
         // Leadership may have been lost while the read waited.
         match barrier {
-            Some(barrier) if read.min_index.is_some() => match self.barrier(barrier).await {
+            Some(barrier) => match self.barrier(barrier).await {
                 Ok(()) => Response::Found(found),
                 Err(response) => response,
             },
-            _ => Response::Found(found),
+            None => Response::Found(found),
         }
     }
 
@@ -250,6 +260,10 @@ impl Local {
     }
 
     async fn barrier(&self, barrier: Freshness) -> Result<(), Response> {
+        // Raft would say the same, after a message to its task and back.
+        if self.raft.contact().state == ServerState::Follower {
+            return Err(Response::NotLeader);
+        }
         self.raft
             .read_barrier(barrier)
             .await
@@ -265,10 +279,7 @@ impl Local {
     }
 
     /// Repeats the read until its index exceeds the requested one, or the time is over.
-    async fn look(&self, read: &Read) -> Found {
-        let Some(min) = read.min_index else {
-            return self.find(read);
-        };
+    async fn look(&self, read: &Read, min: u64) -> Found {
         let until = Instant::now() + read.wait;
         let watch = self.raft.watch(&read.query);
         while self.raft.state().index_of(&read.query) <= min
@@ -286,13 +297,13 @@ impl Local {
 
     /// The answer from this server's copy of the state.
     fn find(&self, read: &Read) -> Found {
-        let (index, answer) = self.raft.state().query(&read.query);
-        let status = self.raft.status();
-        let last_contact = status.last_contact.unwrap_or_default();
+        let (index, answer) = self.raft.query(&read.query);
+        let contact = self.raft.contact();
+        let last_contact = contact.age.unwrap_or_default();
         Found {
             answer,
             index,
-            known_leader: status.leader.is_some(),
+            known_leader: contact.leader.is_some(),
             last_contact_ms: u64::try_from(last_contact.as_millis()).unwrap_or(u64::MAX),
         }
     }
@@ -312,11 +323,6 @@ impl Local {
         }
         Response::RaftConfiguration(describe(&status))
     }
-}
-
-/// Whether this server ever heard from a leader. If not, it has no state, not even an old one.
-const fn was_led(status: &Status) -> bool {
-    status.applied.is_some()
 }
 
 /// Addresses of the voters, sorted.

@@ -105,7 +105,7 @@ impl Router {
             if Instant::now() + pause >= deadline || self.is_stopping() {
                 return Err(last);
             }
-            self.wait(pause, leader).await;
+            Box::pin(self.wait(pause, leader)).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
@@ -144,11 +144,11 @@ impl Router {
 
     async fn attempt(&self, request: &Request, deadline: Instant) -> Try {
         let Some(local) = &self.local else {
-            return self.attempt_as_client(request, deadline).await;
+            return Box::pin(self.attempt_as_client(request, deadline)).await;
         };
         match local.answer(request).await {
             Response::NotLeader => match local.leader() {
-                Some(leader) => self.ask_leader(local, leader, request, deadline).await,
+                Some(leader) => Box::pin(self.ask_leader(local, leader, request, deadline)).await,
                 None => Try::Again(NodeError::NoLeader),
             },
             response => verdict(response),

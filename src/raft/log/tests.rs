@@ -75,7 +75,7 @@ pub(super) fn entry(term: u64, index: u64, value: usize) -> Entry {
     };
     Entry {
         log_id: LogId::new_term_index(term, index),
-        payload: Payload::Normal(Proposal(command)),
+        payload: Payload::Normal(Proposal(command.into())),
     }
 }
 
