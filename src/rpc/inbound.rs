@@ -11,7 +11,7 @@ use tokio_util::codec::FramedRead;
 
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::{Door, pass_panic_on};
-use super::outbox::Outbox;
+use super::outbox::{Outbox, let_others_queue};
 use super::{Caller, Refusal, Remote, Service};
 use crate::host::Stream;
 
@@ -87,7 +87,10 @@ impl<S: Service> Inbound<S> {
                         self.take(frame?)?;
                     }
                 }
-                Some(done) = self.running.join_next() => self.answer(done),
+                Some(done) = self.running.join_next() => {
+                    let_others_queue(self.running.len()).await;
+                    self.answer(done);
+                }
                 written = self.outbox.write_some(&mut to, limits.stall),
                     if self.outbox.has_work() => written?,
                 () = stop.cancelled(), if !stopping => {

@@ -16,7 +16,7 @@ use tokio_util::codec::FramedRead;
 
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::outbound::{Dialler, Outgoing};
-use super::outbox::Outbox;
+use super::outbox::{Outbox, let_others_queue};
 use super::{Outcome, Refusal, Remote, RpcError};
 use crate::host::Stream;
 use crate::tls::Fault;
@@ -102,6 +102,7 @@ impl<'a> Link<'a> {
                     let Some(request) = request else { return Ok(()) };
                     last_request = Instant::now();
                     self.take_up(request);
+                    let_others_queue(self.waiting.len()).await;
                     self.take_up_more(requests);
                 }
                 frame = frames.next() => match frame {

@@ -13,6 +13,17 @@ use super::frame::{Frame, HEAD_BYTES};
 /// How many frame headers are written into one allocation.
 const HEADS: usize = 64;
 
+/// With this many open requests a connection counts as busy. Raft alone has at most two.
+const BUSY_FROM: usize = 4;
+
+/// On a busy connection, lets other tasks add their frames before the next write. tokio runs a woken
+/// task next, so each frame would otherwise get a system call of its own.
+pub(super) async fn let_others_queue(open_requests: usize) {
+    if open_requests >= BUSY_FROM {
+        tokio::task::yield_now().await;
+    }
+}
+
 /// What is to be written, in order.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
