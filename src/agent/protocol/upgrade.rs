@@ -55,7 +55,7 @@ pub(crate) const fn is_new(command: &Command) -> bool {
 /// the query has such a form. Data that 0.1 lacks, such as locks, is missing in the answer until
 /// all servers are new.
 pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
-    if !members.iter().any(is_older) {
+    if !has_older(members) {
         return None;
     }
     match query {
@@ -76,8 +76,7 @@ pub(crate) fn has_older(members: &[Member]) -> bool {
 
 fn is_older(member: &Member) -> bool {
     let is_server = member.says.server().is_some();
-    let version = version(&member.says.build);
-    is_server && version.is_none_or(|version| version < READS_ALL_SINCE)
+    is_server && version(&member.says.build).is_none_or(|version| version < READS_ALL_SINCE)
 }
 
 /// Converts the answer to a query of [`for_older`] into the answer to the original query.
