@@ -251,6 +251,7 @@ fn command() -> clap::Command {
 
 impl Command {
     /// `as_consul` says whether the program was called as `consul`.
+    #[expect(clippy::cognitive_complexity, reason = "one arm for each command")]
     async fn run(self, as_consul: bool, world: &mut World) -> Result<u8, Failure> {
         let done = match self {
             Self::Members(members) => {

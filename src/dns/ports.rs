@@ -124,7 +124,7 @@ impl Ports {
             while let Some(settings) = reloads.next().await {
                 responder.store(make(settings));
             }
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         let mut serving = JoinSet::new();
         for (udp, tcp) in self.sockets {

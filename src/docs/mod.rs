@@ -33,9 +33,18 @@ pub mod backups {}
 pub mod monitoring {}
 
 #[doc = include_str!("compatibility.md")]
+#[expect(
+    clippy::doc_markdown,
+    reason = "partly generated from the plain texts of messages"
+)]
 pub mod compatibility {}
 
 #[doc = include_str!("settings.md")]
+#[expect(
+    clippy::doc_markdown,
+    clippy::doc_link_with_quotes,
+    reason = "generated from the plain texts of -help"
+)]
 pub mod settings {}
 
 /// Every reason code: what it means, and what to do.

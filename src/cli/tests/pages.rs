@@ -103,19 +103,26 @@ async fn the_page_on_compatibility_has_every_command_and_flag() {
             if let Some(help) = arg.get_help().filter(|_| arg.is_hide_set()) {
                 limited.insert(format!("| {flag} | {help} |\n"));
             }
-            if !common.contains(&flag) {
-                flags.push(if arg.is_hide_set() {
-                    format!("({flag})")
-                } else {
-                    flag
-                });
-            }
+            let shown = if arg.is_hide_set() {
+                format!("({flag})")
+            } else {
+                flag.clone()
+            };
+            flags.extend((!common.contains(&flag)).then_some(shown));
         }
         flags.extend(has_settings.then(|| "and those of the settings below".to_owned()));
         writeln!(page, "| `{name}` | {} | `{test}` |", flags.join(", ")).unwrap();
     }
     page.push_str("\n| flag in brackets | verdict |\n|---|---|\n");
     page.extend(limited);
+    page.push_str(&absent_table().await);
+    page.push('\n');
+    crate::config::tests::generated::check("compatibility.md", "the commands in src/cli", &page);
+}
+
+/// The table of absent commands. Each is run to check its answer.
+async fn absent_table() -> String {
+    let mut page = String::new();
     page.push_str("\n| absent command | what it answers, with exit code 127 |\n|---|---|\n");
     for (names, why) in ABSENT {
         writeln!(page, "| `{}` | {why} |", names.join("`, `")).unwrap();
@@ -124,6 +131,5 @@ async fn the_page_on_compatibility_has_every_command_and_flag() {
             assert!(ran.code == 127 && ran.stderr.contains(why), "{ran:?}");
         }
     }
-    page.push('\n');
-    crate::config::tests::generated::check("compatibility.md", "the commands in src/cli", &page);
+    page
 }
