@@ -90,7 +90,7 @@ fn what_go_refuses_is_refused_in_its_words() {
     ];
     for (line, wanted) in rows {
         let error = turned(line).expect_err(line);
-        assert_eq!(error.to_string(), wanted, "{line}");
+        assert_eq!(error, wanted, "{line}");
     }
 }
 

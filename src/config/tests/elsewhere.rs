@@ -143,7 +143,7 @@ fn each_setting_without_effect_gets_its_verdict() {
             Verdict::Works => panic!("{key} is not used"),
             Verdict::Idle(_) => assert_eq!(warnings(&text), [""; 0]),
             Verdict::Missing(what) => {
-                assert_eq!(warnings(&text), [format!("{key} has no effect: {what}")])
+                assert_eq!(warnings(&text), [format!("{key} has no effect: {what}")]);
             }
             Verdict::Refused(why) => {
                 let told = mistakes(&[DATA, &format!("--hcl={text}")]);

@@ -26,6 +26,7 @@ fn difference(found: &Value, wanted: &Value, at: &str) -> Option<String> {
 }
 
 /// The examples, the number of warnings, and the settings that Consul reports for them.
+#[expect(clippy::too_many_lines, reason = "a table of expected values")]
 fn rows() -> [(&'static str, usize, Value); 14] {
     [
         (

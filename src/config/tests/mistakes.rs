@@ -224,6 +224,7 @@ fn node_meta_keeps_the_bounds_of_consul() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of expected values")]
 fn values_at_the_edge_of_what_has_a_meaning_are_told_apart() {
     let rows = [
         ("retry_interval = \"0s\"", false),

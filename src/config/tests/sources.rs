@@ -6,6 +6,7 @@ use super::{Files, config, load};
 use crate::config::{ConfigErrors, load_files};
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of expected values")]
 fn without_a_word_the_defaults_hold() {
     let shown = config(&[]).describe();
     let wanted = r#"{
