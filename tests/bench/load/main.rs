@@ -106,7 +106,7 @@ struct Cluster {
 impl Cluster {
     async fn start(program: &str, flag: Option<&str>) -> Self {
         let world = World::of(program);
-        let mut flags = vec!["-hcl=limits { http_max_conns_per_client = 20000 }"];
+        let mut flags = vec!["-hcl=limits { http_max_conns_per_client = 10000 }"];
         flags.extend(flag);
         let mut servers = world.servers(3, &flags);
         for server in &servers {
