@@ -92,7 +92,7 @@ impl Router {
     }
 
     /// Like [`Self::ask`], for another agent's request, whose response is passed on as it is.
-    pub(crate) async fn forward(&self, request: Request) -> Result<Response, NodeError> {
+    pub(crate) async fn forward(&self, mut request: Request) -> Result<Response, NodeError> {
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;
         loop {
@@ -107,6 +107,8 @@ impl Router {
             }
             Box::pin(self.wait(pause, leader)).await;
             pause = (pause * 2).min(PAUSE_MAX);
+            request =
+                request.within(deadline.saturating_duration_since(Instant::now() + self.hold));
         }
     }
 
@@ -177,9 +179,7 @@ impl Router {
         let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
             return Try::Fatal(NodeError::NoServers);
         };
-        let request =
-            request.within(deadline.saturating_duration_since(Instant::now() + self.hold));
-        let sent = self.send(server.addr, &request, false, deadline);
+        let sent = self.send(server.addr, request, false, deadline);
         let tried = if request.is_change() {
             sent.await
         } else {
