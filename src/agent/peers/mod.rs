@@ -39,6 +39,9 @@ pub(crate) struct Peers {
     own: NodeId,
     started: Instant,
     batches: mpsc::Sender<Batch>,
+    /// The last server that [`Self::answers`] found silent, and when. Locked while it probes, so
+    /// that thousands of waiting reads share two probes.
+    last_silent: tokio::sync::Mutex<Option<(RaftId, Duration)>>,
     reason: watch::Sender<ServerReason>,
     removal: watch::Sender<Option<RemovalEntry>>,
 }
@@ -53,6 +56,7 @@ impl Peers {
             gossip,
             started: Instant::now(),
             batches,
+            last_silent: None.into(),
             reason: watch::Sender::new(None),
             removal: watch::Sender::new(None),
         });
@@ -89,13 +93,21 @@ impl Peers {
     /// busy server does not count as silent.
     pub(crate) async fn answers(&self, to: RaftId, addr: SocketAddr, since: Duration) -> bool {
         let has_answered = || self.table(|table, _| table.has_answered(to, since));
+        let mut last_silent = self.last_silent.lock().await;
+        if last_silent.is_some_and(|(server, at)| server == to && at >= since) {
+            return has_answered();
+        }
         let question = Question::Reason;
         for _ in 0..2 {
             if !has_answered() {
                 self.probe(vec![Probe { to, addr, question }]).await;
             }
         }
-        has_answered()
+        let answered = has_answered();
+        if !answered {
+            *last_silent = Some((to, self.now()));
+        }
+        answered
     }
 
     /// On a client, the reason that the servers give.
