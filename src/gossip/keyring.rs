@@ -65,11 +65,7 @@ impl Keyring {
             .as_ref()
             .filter(|_| configured != self.configured)
         {
-            // Writing an installed key into `encrypt` may be part of an unfinished rotation.
-            // Dropping the other keys then would cut this agent off.
-            if configured.get(1..) == self.configured.get(1..)
-                && let Ok(next) = managed.changed(&KeyChange::Use(keys.own().clone()))
-            {
+            if let Some(next) = self.merged(managed, &keys, &configured) {
                 self.save(&configured, Some(&next))?;
                 self.managed = Some(next);
             } else {
@@ -81,6 +77,25 @@ impl Keyring {
         self.configured = configured;
         self.revision += 1;
         Ok(self.managed.clone().or(Some(keys)))
+    }
+
+    /// The stored keys after an edit of the configuration that brings no new key. Such an edit may
+    /// be part of a rotation, so going back to the configured keys could cut this agent off.
+    fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
+        if configured.get(1..) == self.configured.get(1..) {
+            return managed.changed(&KeyChange::Use(keys.own().clone())).ok();
+        }
+        let only_removes = configured.first() == self.configured.first()
+            && configured.iter().all(|key| self.configured.contains(key));
+        let removed = managed.all().filter(|key| {
+            self.configured.contains(&key.fingerprint()) && !configured.contains(&key.fingerprint())
+        });
+        // Removing the primary key is refused, and then it stays.
+        let remove = |kept: Keys, key: &Key| {
+            kept.changed(&KeyChange::Remove(key.clone()))
+                .unwrap_or(kept)
+        };
+        only_removes.then(|| removed.fold(managed.clone(), remove))
     }
 
     /// Stores the result of an operation.
@@ -142,6 +157,14 @@ mod tests {
             }
             assert_eq!(file.lock().unwrap().is_none(), configured == Some(expected));
         }
+    }
+
+    #[test]
+    fn removing_an_accepted_key_does_not_bring_a_retired_primary_key_back() {
+        let file = File::default();
+        let (mut keyring, _) = start(&file, Some(keys(1, &[9])));
+        keyring.store(&keys(2, &[3, 9])).unwrap();
+        assert_eq!(start(&file, Some(keys(1, &[]))).1, Some(keys(2, &[3])));
     }
 
     #[test]
