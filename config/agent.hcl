@@ -450,7 +450,7 @@ enable_agent_tls_for_checks = false
 
 ### Consensus
 
-# Number of log entries between two snapshots.
+# Number of log entries between two snapshots; up to 8 times as many with a large state.
 raft_snapshot_threshold = 16384
 
 # Log entries that are kept after a snapshot, so that a server that is slightly behind doesn't

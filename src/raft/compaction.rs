@@ -15,6 +15,10 @@ use super::type_config::{LogId, TypeConfig};
 /// every 50,000 entries. A smaller number would make the log longer and a restart slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
+/// A snapshot waits for at most this many times the threshold, so that the setting still limits the
+/// size of the log.
+const THRESHOLDS_MAX: u64 = 8;
+
 /// Triggers snapshots until raft stops.
 pub(super) async fn run(
     raft: openraft::Raft<TypeConfig, Machine>,
@@ -36,7 +40,8 @@ pub(super) async fn run(
         let round = Some((covered, entries / threshold));
         if triggered != round
             && entries >= threshold
-            && entries.saturating_mul(KEYS_PER_ENTRY) >= published.key_count()
+            && (entries / threshold >= THRESHOLDS_MAX
+                || entries >= published.key_count() / KEYS_PER_ENTRY)
         {
             triggered = round;
             raft.trigger().snapshot().await.ok()?;

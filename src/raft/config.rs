@@ -69,7 +69,8 @@ pub struct RaftConfig {
     /// detects a dead leader sooner but causes more spurious elections on a busy machine.
     pub multiplier: u32,
     /// A snapshot is made once this many entries were committed since the last one; default 16,384
-    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more.
+    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more. A state with
+    /// many keys waits for up to eight times as many entries.
     pub snapshot_threshold: u64,
     /// How many entries covered by a snapshot stay in the log, for slightly lagging peers; default
     /// 10,240 (`raft_trailing_logs`).

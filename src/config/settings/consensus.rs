@@ -13,7 +13,7 @@ pub(super) const ROWS: &[Setting] = &[
         Kind::Integer,
         Consensus,
         |c| json!(c.raft_snapshot_threshold),
-        "Number of log entries between two snapshots.",
+        "Number of log entries between two snapshots; up to 8 times as many with a large state.",
     )
     .default("16384"),
     Setting::new(

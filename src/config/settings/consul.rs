@@ -77,7 +77,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("cache", Any, Idle("the cache for ?cached has fixed limits")),
     // Raft.
     row("raft_protocol", Integer, Refused("is not supported; write 3, or remove it")).flag("raft-protocol").holds(&["3"]),
-    row("raft_snapshot_interval", Duration, Idle("snapshots depend on raft_snapshot_threshold alone")),
+    row("raft_snapshot_interval", Duration, Idle("snapshots depend on raft_snapshot_threshold, not on time")),
     row("raft_prevote_disabled", Switch, Idle("pre-vote is always on")),
     row("raft_logstore", Any, Idle(OWN_LOG)),
     row("raft_boltdb", Any, Idle(OWN_LOG)),
