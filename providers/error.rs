@@ -1,7 +1,7 @@
 //! Why a lookup failed, and whether to try again.
 //!
-//! Pure. All providers share one struct: the caller reads only [`ResolveError::retry`], and people
-//! read the rest. No part of it may contain a secret.
+//! This module does no I/O. All providers share one struct: the caller reads only
+//! [`ResolveError::retry`], and people read the rest. No part of it may contain a secret.
 
 use std::error::Error;
 use std::fmt;

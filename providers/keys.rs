@@ -1,6 +1,6 @@
 //! The table of a provider's keys. Parsing, documentation and masking use it.
 //!
-//! Pure. Each provider declares its table as data; [`crate::Query`] enforces it.
+//! This module does no I/O. Each provider declares its table as data; [`crate::Query`] enforces it.
 
 pub(crate) use strsim::levenshtein as distance;
 

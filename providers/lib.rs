@@ -248,7 +248,8 @@ pub fn folders(query: &Query) -> Vec<PathBuf> {
     find(query.provider(), PROVIDERS).map_or_else(Vec::new, |provider| provider.folders(query))
 }
 
-/// How expensive a lookup of this query is for others. An unknown provider counts as an API.
+/// How much load a lookup of this query puts on other systems. An unknown provider counts as an
+/// API.
 pub fn cost(query: &Query) -> Cost {
     find(query.provider(), PROVIDERS).map_or(Cost::Calls, Provider::cost)
 }

@@ -1,9 +1,9 @@
 //! Lists of addresses from files, programs and web servers: target groups of Prometheus, objects,
 //! and plain strings.
 //!
-//! Pure. The format of the groups: <https://prometheus.io/docs/prometheus/latest/http_sd/>, read
-//! 2026. A single wrong entry makes the whole list invalid. An error is a phrase that follows `the
-//! list`.
+//! This module does no I/O. The format of the groups:
+//! <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026. A single wrong entry makes
+//! the whole list invalid. An error is a phrase that follows `the list`.
 
 use std::collections::BTreeMap;
 

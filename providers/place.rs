@@ -1,6 +1,6 @@
 //! Parses `host`, `host:port` and `[v6]:port`.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::net::IpAddr;
 

@@ -1,8 +1,8 @@
 //! Chooses which address of an instance is joined, in the same way for all providers.
 //!
-//! Pure. `addr_type` is go-discover's key, with the values of each provider. `addr` is a list of
-//! address kinds: the first kind that an instance has is used. `network` chooses between several
-//! networks, and `port` overrides the port that the provider found.
+//! This module does no I/O. `addr_type` is go-discover's key, with the values of each provider.
+//! `addr` is a list of address kinds: the first kind that an instance has is used. `network`
+//! chooses between several networks, and `port` overrides the port that the provider found.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -142,7 +142,8 @@ impl AddressPolicy {
     }
 }
 
-/// Whether this can be the address of no machine, such as 0.0.0.0, which leads back to the caller.
+/// Whether the address cannot belong to any machine, such as 0.0.0.0, which leads back to the
+/// caller.
 fn is_nobodys(host: &Host) -> bool {
     match host {
         Host::Ip(ip) => {

@@ -14,7 +14,7 @@ use crate::io::BoxFuture;
 use crate::keys::Keys;
 use crate::{AddressKind, Io, Kind, Query, QueryError, ResolveError, Secret, Seen, decode_text};
 
-/// Resolves the queries with its name.
+/// A source of addresses. It resolves the queries that name it in `provider=`.
 pub trait Provider: fmt::Debug + Send + Sync {
     /// The name, as in `provider=<name>`.
     fn name(&self) -> &'static str;
@@ -49,7 +49,7 @@ pub trait Provider: fmt::Debug + Send + Sync {
         Vec::new()
     }
 
-    /// How expensive a lookup is for others. The default is the highest cost.
+    /// How much load a lookup puts on other systems. The default is the highest cost.
     fn cost(&self) -> Cost {
         Cost::Calls
     }
@@ -74,7 +74,7 @@ pub trait Provider: fmt::Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<(), ResolveError>>;
 }
 
-/// How expensive a lookup is for others. A caller that asks repeatedly decides by this how often.
+/// How much load a lookup puts on other systems. Callers that poll use it to choose their interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Cost {

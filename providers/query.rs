@@ -186,7 +186,7 @@ const ALSO: &[(&str, &str)] = &[
 ];
 
 /// The providers of go-discover, of which this build may lack some. A name in this list is never
-/// taken for a misspelt other one.
+/// taken for a misspelling of another provider.
 const FOREIGN: &[&str] = &[
     "aliyun",
     "aws",

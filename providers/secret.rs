@@ -1,6 +1,7 @@
 //! A text that is never shown: a token, password or key.
 //!
-//! Pure. Only [`Secret::reveal`] returns it, so a search for that name finds every use.
+//! This module does no I/O. Only [`Secret::reveal`] returns it, so a search for that name finds
+//! every use.
 
 use std::fmt;
 

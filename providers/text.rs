@@ -9,7 +9,7 @@ use std::fmt;
 /// The file is not text in a supported encoding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TextError {
-    /// What it is instead, and what to do.
+    /// What the file is instead, and what to do.
     pub why: &'static str,
     /// The line, from 1, if it is known.
     pub line: Option<usize>,

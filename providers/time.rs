@@ -1,6 +1,6 @@
 //! Time formats for signatures, and durations as Go writes them.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::time::{Duration, SystemTime};
 

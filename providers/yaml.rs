@@ -1,9 +1,9 @@
 //! A parser for the YAML that configuration files use, into JSON values.
 //!
-//! Pure. Plain `null`, `true`, `false` and whole numbers are converted; every other scalar stays a
-//! string. It supports one document, string keys, and aliases up to a limit, but no merge keys. An
-//! error is a phrase with the line number. It quotes at most one character of the text, because the
-//! text may contain secrets.
+//! This module does no I/O. Plain `null`, `true`, `false` and whole numbers are converted; every
+//! other scalar stays a string. It supports one document, string keys, and aliases up to a limit,
+//! but no merge keys. An error is a phrase with the line number. It quotes at most one character of
+//! the text, because the text may contain secrets.
 
 use std::collections::HashMap;
 

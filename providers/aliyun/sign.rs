@@ -67,7 +67,7 @@ fn canonical(url: &Url) -> String {
 
 /// A text that is unique for each request.
 fn nonce() -> String {
-    // The standard library seeds this randomly, and changes the seed each time.
+    // The standard library seeds `RandomState` randomly, and changes the seed each time.
     let part = || RandomState::new().hash_one(0_u8);
     format!("{:016x}{:016x}", part(), part())
 }

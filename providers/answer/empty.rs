@@ -1,7 +1,8 @@
 //! Explains an answer without contacts: which places were searched, and why the instances found there
 //! were left out.
 //!
-//! Pure. An empty answer may be right or the result of a typing error, and only a person can tell.
+//! This module does no I/O. An empty answer may be right or the result of a typing error, and only
+//! a person can tell.
 
 use std::collections::BTreeMap;
 

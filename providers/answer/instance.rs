@@ -1,7 +1,7 @@
 //! The instances that a provider found, with all their addresses.
 //!
-//! Pure. A provider reports everything that it found, including what it leaves out.
-//! [`crate::AddressPolicy`] then chooses the addresses, in the same way for all providers.
+//! This module does no I/O. A provider reports everything that it found, including what it leaves
+//! out. [`crate::AddressPolicy`] then chooses the addresses, in the same way for all providers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! The result of a lookup: contacts, and gaps for parts that could not be read.
 //!
-//! Pure. An answer is complete, or partial with its gaps. If nothing could be read, there is an
-//! error and no answer. An agent may join the addresses of a partial answer, but must know of the
-//! gaps before it creates a cluster.
+//! This module does no I/O. An answer is complete, or partial with its gaps. If nothing could be
+//! read, there is an error and no answer. An agent may join the addresses of a partial answer, but
+//! must know of the gaps before it creates a cluster.
 
 mod empty;
 mod instance;

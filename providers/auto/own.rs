@@ -21,11 +21,11 @@ const AWS_GROUP: &str = "aws:autoscaling:groupName";
 /// This machine, its place and its group.
 #[derive(Debug, Default)]
 pub(super) struct Own {
-    /// Its id, as the cloud's provider reports it.
+    /// The machine's id, as the cloud's provider reports it.
     pub(super) id: Option<String>,
-    /// Its name, if it does not know its id.
+    /// The machine's name, used if its id is unknown.
     pub(super) name: Option<String>,
-    /// Its address, if the provider reports no id.
+    /// The machine's address, if the provider reports no id.
     pub(super) ip: Option<IpAddr>,
     /// The keys of a query that describe its place, such as a region.
     pub(super) place: Pairs,
@@ -37,12 +37,13 @@ pub(super) struct Own {
 /// The group of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Group {
-    /// The cloud's provider finds it by the id of this machine.
+    /// The cloud's provider finds the group by the id of this machine.
     #[default]
     ById,
-    /// A query with these keys finds it.
+    /// A query with these keys finds the group.
     Of(Pairs),
-    /// All its machines have the same value of this tag. The second text stands for any value.
+    /// All machines of the group have the same value for this tag. The second field is the wildcard
+    /// that matches any value.
     Tagged(&'static str, &'static str),
 }
 

@@ -1,7 +1,7 @@
 //! What a tag is in each cloud, and the advice for clouds where `provider=auto` cannot find a
 //! group.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use crate::machine::Cloud;
 

@@ -19,7 +19,8 @@ use super::failure::{self, HOPS, LOAD};
 use super::settings::{Role, Settings};
 use super::{NAME, home, role};
 
-/// The share of the time limit for the SDK's chain: the metadata service may not answer.
+/// The SDK's credential chain gets the remaining time divided by this number, because the metadata
+/// service may not answer.
 const SHARE: u32 = 3;
 
 /// The version of the SDK's behaviour for which this was written.

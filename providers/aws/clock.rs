@@ -11,7 +11,8 @@ use aws_smithy_async::time::TimeSource;
 
 use crate::{Io, Reply};
 
-/// Smaller differences do not explain a refusal. The value is that of Amazon's libraries.
+/// The smallest clock skew that can explain a refused signature. The value is that of Amazon's
+/// libraries.
 const APART: Duration = Duration::from_mins(4);
 
 /// The difference between Amazon's clock and the machine's.

@@ -117,7 +117,7 @@ impl Door {
         }
     }
 
-    /// A server, without credentials.
+    /// A REST client for the server at `base`, without credentials.
     pub(super) async fn rest(&self, base: &str) -> Result<Rest<'_>, ResolveError> {
         let rest = Rest::open(self.lookup(), base).await?.at(base)?;
         Ok(rest.within(self.left()).with_judge(judge))

@@ -29,8 +29,8 @@ pub(super) fn shape(operation: &'static str, what: &str) -> ResolveError {
     ResolveError::new(Kind::Answer, NAME, operation).with("reply", what)
 }
 
-/// The error of a failed SDK call: that of this crate, if the request failed, or else that the SDK
-/// could not parse the reply.
+/// Converts the error of an SDK call. Returns this crate's own error if the request failed, or else
+/// an error saying that the SDK could not parse the reply.
 pub(super) fn call<E: Error + Send + Sync + 'static>(
     operation: &'static str,
     error: &SdkError<E, HttpResponse>,
@@ -46,7 +46,8 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
     ResolveError::new(kind, NAME, operation).with("cause", &causes(error))
 }
 
-/// The error if the chain of credentials found none: no source has any, or a source did not answer.
+/// The error for a credential chain that found nothing: either no source has credentials, or a
+/// source did not answer.
 pub(super) fn credentials(error: &(dyn Error + 'static), is_silent: bool) -> ResolveError {
     let failed = |kind| ResolveError::new(kind, NAME, LOAD).with("cause", &causes(error));
     if is_silent {

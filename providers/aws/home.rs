@@ -24,8 +24,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The variables of Amazon's programs, in their order.
 const VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-/// EKS sets these variables in pods with a role, and those of the region too. The metadata service is not
-/// asked there, because many clusters block it.
+/// EKS sets these variables in pods with a role, along with the region variables. The metadata
+/// service is not asked there, because many clusters block it.
 const POD: [&str; 2] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",

@@ -70,8 +70,8 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
     Ok(instance.drop_because(why))
 }
 
-/// The primary addresses first. Other addresses of each interface are used only with `network=`,
-/// except IPv6 addresses, of which none is primary.
+/// The addresses of an instance, primary ones first. Other addresses of each interface are used
+/// only with `network=`, except IPv6 addresses, of which none is primary.
 fn addresses(
     machine: &Machine,
     id: &str,

@@ -1,6 +1,6 @@
 //! The keys of `provider=aws`, and checks of their values.
 //!
-//! Pure. [`super::settings`] checks combinations of keys.
+//! This module does no I/O. [`super::settings`] checks combinations of keys.
 
 use crate::Key;
 use crate::options::{NO_PROXY, PROXY, check_url};

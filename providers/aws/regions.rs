@@ -13,8 +13,8 @@ use super::door::Door;
 use super::settings::{Service, Settings};
 use super::{ec2, ecs};
 
-/// The tenths of the remaining time that each of several regions gets. The time limit of the whole
-/// lookup would hide the region's own error.
+/// How many tenths of the remaining time each of several regions gets. A region must time out
+/// before the whole lookup does, or its own error would be lost.
 const TENTHS: u32 = 9;
 
 /// One region of a lookup.

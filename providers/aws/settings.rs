@@ -1,8 +1,8 @@
 //! The checked settings of a query.
 //!
-//! Pure. go-discover silently uses defaults for an unknown `addr_type` or `service` and for an
-//! incomplete access key. Here they are errors, because the answer would not be what the user asked
-//! for.
+//! This module does no I/O. go-discover silently uses defaults for an unknown `addr_type` or
+//! `service` and for an incomplete access key. Here they are errors, because the answer would not
+//! be what the user asked for.
 
 use std::net::IpAddr;
 
@@ -39,7 +39,7 @@ pub(super) struct Role {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) service: Service,
-    /// Without duplicates; empty if the query names none.
+    /// The regions to search, without duplicates; empty if the query names none.
     pub(super) regions: Vec<String>,
     pub(super) endpoint: Option<String>,
     pub(super) tag_key: String,

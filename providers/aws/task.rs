@@ -15,7 +15,7 @@ const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
 
 const OPERATION: &str = "ask the task for its region";
 
-/// The share of the lookup's time limit for this request.
+/// The metadata request gets the remaining time divided by this number.
 const SHARE: u32 = 3;
 
 #[derive(Debug, Deserialize)]

@@ -1,4 +1,4 @@
-//! Sends all requests of a lookup, those of Microsoft's crate and those of this one.
+//! Sends all requests of a lookup, whether Microsoft's crate or this crate makes them.
 //!
 //! It holds clones of the lookup's [`Io`](crate::Io), because Microsoft's crate keeps its transport
 //! as long as it likes. One token is used for all requests, and renewed once if it is refused.
@@ -48,13 +48,13 @@ impl Door {
         }
     }
 
-    /// The same with a fraction of the remaining time.
+    /// A copy of this client that gets only a fraction of the remaining time.
     pub(super) fn share(&self, of: u32) -> Self {
         self.within(self.left() / of.max(1))
     }
 
-    /// The same with most of the remaining time. The time limit of the whole lookup would hide the
-    /// part's own error.
+    /// A copy of this client that gets most of the remaining time. A part must time out before the
+    /// whole lookup does, or its own error would be lost.
     pub(super) fn almost(&self) -> Self {
         self.within(self.left() / 10 * 9)
     }
@@ -82,7 +82,7 @@ impl Door {
         Ok(rest.within(left).with_judge(judge))
     }
 
-    /// Requests a token, unless there is one.
+    /// Requests a token, unless one was fetched already.
     pub(super) async fn log_in(&self) -> Result<(), ResolveError> {
         self.token(None).await.map(drop)
     }

@@ -23,13 +23,14 @@ pub(super) const METADATA: &str = "http://169.254.169.254";
 /// The variable in which Microsoft's libraries expect another address.
 pub(super) const METADATA_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
-/// The share of the lookup's time limit for the metadata service: outside Azure it does not answer.
+/// The metadata service gets the lookup's time limit divided by this number, because it does not
+/// answer outside Azure.
 pub(super) const SHARE: u32 = 3;
 
 /// A program of Azure Arc. If it is installed, Arc manages the server.
 const ARC_PROGRAM: &str = "/opt/azcmagent/bin/himds";
 
-/// The default address of that program.
+/// The default address of Azure Arc's local token service.
 const ARC_ENDPOINT: &str = "http://127.0.0.1:40342/metadata/identity/oauth2/token";
 
 /// The only folder from which keys of Arc are read, because the reply that names the file could be

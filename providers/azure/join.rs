@@ -1,7 +1,7 @@
 //! Combines network interfaces and machines to instances with their addresses.
 //!
-//! Pure. Interfaces have the addresses, and machines run the agents. A tag on either of them
-//! counts. Names of tags are not case-sensitive, as in Azure.
+//! This module does no I/O. Interfaces have the addresses, and machines run the agents. A tag on
+//! either of them counts. Names of tags are not case-sensitive, as in Azure.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -33,8 +33,8 @@ pub(super) struct Found {
     pub(super) public: PublicAddresses,
     /// The path of the list of public addresses.
     pub(super) public_path: String,
-    /// Whether only interfaces of these machines are used, because the list also has those of
-    /// others.
+    /// Whether to use only the interfaces of the listed machines, because the list of interfaces
+    /// also covers other machines.
     pub(super) is_of_machines: bool,
 }
 

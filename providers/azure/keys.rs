@@ -1,11 +1,11 @@
 //! The keys of `provider=azure`, and the settings that they form.
 //!
-//! Pure. Names become parts of paths, so they are checked by Azure's rules.
+//! This module does no I/O. Names become parts of paths, so they are checked by Azure's rules.
 
 use crate::keys::check_words;
 use crate::{Key, Query, QueryError};
 
-/// Its own keys, sorted. Names and meaning are those of go-discover.
+/// The provider's own keys, sorted. Names and meaning are those of go-discover.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "client_id",
@@ -71,7 +71,7 @@ const STATES: &[&str] = &[
     "unknown",
 ];
 
-/// The longest name. That of a resource group may have 90 characters.
+/// The longest name. The name of a resource group may have 90 characters.
 const NAME_CHARS_MAX: usize = 90;
 
 /// A cloud, with the addresses of its API and its login service
@@ -123,7 +123,7 @@ impl Settings {
         !self.states.is_empty()
     }
 
-    /// Whether a power state is allowed. An unknown one is.
+    /// Whether a power state is allowed. An unknown state is always allowed.
     pub(super) fn takes_state(&self, state: &str) -> bool {
         self.states.is_empty() || self.states.iter().any(|known| known == state)
     }

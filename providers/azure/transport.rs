@@ -64,7 +64,8 @@ pub(super) async fn pages<P: Page>(
     Ok(())
 }
 
-/// The original error if the request failed, or else that the crate could not parse the reply.
+/// Converts an error of Microsoft's crate. Returns the original error if the request failed, or
+/// else an error saying that the crate could not parse the reply.
 fn failure(operation: &'static str, error: Error) -> ResolveError {
     error
         .into_downcast::<ResolveError>()

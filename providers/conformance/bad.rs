@@ -55,7 +55,7 @@ pub enum Bad {
 }
 
 impl Bad {
-    /// All of them.
+    /// Every kind of bad reply.
     pub const ALL: [Self; 21] = [
         Self::Hang,
         Self::Endless,

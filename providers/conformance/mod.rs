@@ -105,7 +105,7 @@ impl Subject<'_> {
 /// made from the tables of keys.
 ///
 /// # Panics
-/// Outside of a Tokio runtime with time.
+/// If called outside of a Tokio runtime with time.
 pub async fn check(provider: &'static dyn Provider, sample: &Sample) -> Vec<Fault> {
     let registry = Registry::empty().with(provider);
     let mut faults = table::tables(provider);

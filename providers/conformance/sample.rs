@@ -85,7 +85,7 @@ impl Sample {
     }
 }
 
-/// Values, one of which is valid for most keys.
+/// Candidate values for a generated query. Most keys accept at least one of them.
 const VALUES: [&str; 6] = ["a", "10.0.0.1", "http://api.example", "/run/x", "1", "a=b"];
 
 /// The most attempts to make a query.

@@ -31,17 +31,17 @@ const REQUESTS_MAX: usize = 1_000;
 /// How the server answers.
 #[derive(Debug, Clone)]
 pub(super) enum Part {
-    /// With the pages of the sample.
+    /// Answers with the pages of the sample.
     Good,
-    /// With this bad reply, always.
+    /// Always answers with this bad reply.
     Always(Bad),
-    /// With these bad replies first, then with the pages.
+    /// Answers with these bad replies first, then with the pages.
     First(Vec<Bad>),
-    /// With this body, always.
+    /// Always answers with this body.
     Body(String),
-    /// With this body, in which the number of the request follows a text.
+    /// Answers with the given body, with the request's number inserted after the given text.
     Numbered(String, String),
-    /// With status 403, and the whole request as the message.
+    /// Answers with status 403, and the whole request as the message.
     Repeat,
 }
 
@@ -201,7 +201,7 @@ impl Http for Stage {
     }
 }
 
-/// Ready at the second poll.
+/// A future that is ready at the second poll.
 #[derive(Debug, Default)]
 struct Twice(bool);
 

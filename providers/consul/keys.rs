@@ -139,7 +139,7 @@ pub(super) fn server(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     Ok(whole(text, scheme))
 }
 
-/// Whether [`token`] returns one.
+/// Whether [`token`] returns a token.
 pub(super) fn has_token(lookup: Lookup<'_>) -> bool {
     let mut places = ["token", "token_file"].into_iter();
     places.any(|key| lookup.value(key).is_some())

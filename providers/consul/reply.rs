@@ -1,6 +1,6 @@
 //! The format of Consul's lists, and their conversion to instances.
 //!
-//! Pure. An error is a phrase that follows `the list`.
+//! This module does no I/O. An error is a phrase that follows `the list`.
 
 use std::collections::BTreeMap;
 

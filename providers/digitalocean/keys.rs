@@ -1,11 +1,12 @@
 //! The keys of `provider=digitalocean`, and the settings that they form.
 //!
-//! Pure. `tag_name` or `group_of` is required: go-discover would list every droplet of an account.
+//! This module does no I/O. `tag_name` or `group_of` is required: go-discover would list every
+//! droplet of an account.
 
 use crate::keys::check_words;
 use crate::{Key, Query};
 
-/// Every key of its own, sorted.
+/// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::secret(
         "api_token",

@@ -99,7 +99,7 @@ fn tagged(call: Call<'_>) -> Call<'_> {
 }
 
 async fn token(lookup: Lookup<'_>) -> Result<Secret, ResolveError> {
-    /// The variable of the vendor's own command line.
+    /// The environment variable that the vendor's own command-line tool reads.
     const ALSO: &str = "DIGITALOCEAN_ACCESS_TOKEN";
     if let Some(token) = lookup.secret("api_token").await? {
         return Ok(token);

@@ -1,6 +1,7 @@
 //! The format of a page of droplets, and its conversion to instances.
 //!
-//! Pure. A droplet may lack its region or its networks while it is being created or moved.
+//! This module does no I/O. A droplet may lack its region or its networks while it is being created
+//! or moved.
 
 use std::net::IpAddr;
 

@@ -1,9 +1,10 @@
 //! Splits a command line into words by the quoting rules of a shell, without any other shell
 //! feature.
 //!
-//! Pure. Rules: POSIX, Shell Command Language, section 2.2, read 2026. Nothing is special between
-//! single quotes. Between double quotes, a backslash escapes `"`, `\`, `$` and a backquote;
-//! elsewhere it escapes any character. Variables, patterns and operators have no meaning.
+//! This module does no I/O. Rules: POSIX, Shell Command Language, section 2.2, read 2026. Nothing
+//! is special between single quotes. Between double quotes, a backslash escapes `"`, `\`, `$` and a
+//! backquote; elsewhere it escapes any character. Variables, patterns and operators have no
+//! meaning.
 
 /// Splits a command into the program and its arguments. The error is a phrase that follows the key.
 pub(super) fn split(text: &str) -> Result<Vec<String>, String> {

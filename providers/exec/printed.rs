@@ -1,6 +1,6 @@
 //! Parses the output of a program: words, JSON lines, or a JSON list.
 //!
-//! Pure. An error is a phrase that follows `the output`.
+//! This module does no I/O. An error is a phrase that follows `the output`.
 
 use crate::list::{self, Entry};
 use crate::{Host, Instance, place};

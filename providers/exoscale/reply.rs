@@ -1,6 +1,6 @@
 //! The format of instances and private networks.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -49,12 +49,12 @@ struct Lease {
 }
 
 impl Machine {
-    /// Its id, and that of its pool.
+    /// The id of the instance, and the id of its pool.
     pub(super) fn pool(&self) -> (&str, Option<&str>) {
         (&self.id, self.manager.as_ref().map(|pool| pool.id.as_str()))
     }
 
-    /// The ids of its private networks.
+    /// The ids of the instance's private networks.
     pub(super) fn networks(&self) -> Vec<String> {
         let all = self.private_networks.iter().flatten();
         all.map(|network| network.id.clone()).collect()

@@ -1,6 +1,6 @@
 //! Parses the content of a file: JSON, YAML, or one host per line.
 //!
-//! Pure. An error is a phrase that follows `the list`.
+//! This module does no I/O. An error is a phrase that follows `the list`.
 
 use std::path::Path;
 

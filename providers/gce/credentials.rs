@@ -13,7 +13,7 @@ use crate::{File, FileError, Kind, Lookup, ResolveError, Rest, Secret};
 
 use super::{NAME, metadata, sdk};
 
-/// The largest file. Chosen: that of a service account has 3 KiB.
+/// The largest file. Chosen: the key file of a service account has 3 KiB.
 const FILE_BYTES_MAX: usize = 64 << 10;
 
 /// The file of the command `gcloud`, relative to the home directory.

@@ -70,8 +70,8 @@ struct Access {
 /// zone costs a call.
 const ZONES_MAX: usize = 10;
 
-/// The tenths of the time for the call over all zones. In very large projects it takes too long, and the
-/// rest of the time is for reading the zones individually.
+/// How many tenths of the time limit the call that covers all zones gets. In very large projects it
+/// takes too long, and the rest of the time is for reading the zones individually.
 const TENTHS: u32 = 7;
 
 /// Adds the matching instances.

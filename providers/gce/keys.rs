@@ -1,14 +1,14 @@
 //! The keys of `provider=gce`, and the settings that they form.
 //!
-//! Pure. Values become parts of a filter, so characters that could end a text there are escaped or
-//! refused. go-discover inserts them unchanged.
+//! This module does no I/O. Values become parts of a filter, so characters that could end a text
+//! there are escaped or refused. go-discover inserts them unchanged.
 
 use regex_lite::Regex;
 
 use crate::keys::check_words;
 use crate::{Key, Query, QueryError};
 
-/// Its own keys, sorted. Names and meaning are those of go-discover.
+/// The provider's own keys, sorted. Names and meaning are those of go-discover.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "credentials_file",
@@ -114,8 +114,8 @@ impl Settings {
         })
     }
 
-    /// The wanted tag if it is not among these. The API's filter, `tags.items:`, may match a part of a
-    /// tag. Tags have no capital letters, so the comparison ignores case.
+    /// Returns the wanted tag if `tags` lacks it. The API's filter, `tags.items:`, may match a part
+    /// of a tag. Tags have no capital letters, so the comparison ignores case.
     pub(super) fn lacks_tag(&self, tags: &[String]) -> Option<&str> {
         let tag = self.tag.as_deref()?;
         let mut tags = tags.iter();
@@ -138,8 +138,8 @@ impl Settings {
     }
 }
 
-/// The filter. It is written as in go-discover if that has the same one, so that both get the same
-/// instances.
+/// Builds the API filter. Filters that go-discover also supports are written as it writes them, so
+/// that both find the same instances.
 fn filter(query: &Query) -> Result<Option<String>, QueryError> {
     let mut parts = Vec::new();
     if let Some(tag) = query.value("tag_value") {

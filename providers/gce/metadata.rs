@@ -15,7 +15,8 @@ const HOST: &str = "metadata.google.internal";
 /// The variable for another host, with an optional port.
 const HOST_VARIABLE: &str = "GCE_METADATA_HOST";
 
-/// The share of the lookup's time limit for this server: outside Google's cloud it may not answer.
+/// The metadata server gets the lookup's time limit divided by this number, because it may not
+/// answer outside Google's cloud.
 const SHARE: u32 = 3;
 
 const PROJECT: &str = "ask the metadata server for the project";

@@ -17,7 +17,7 @@ use crate::{Kind, ResolveError, Secret};
 
 use super::NAME;
 
-/// A lookup only reads.
+/// The OAuth scope. It is read-only, because a lookup changes nothing.
 const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
 
 const OPERATION: &str = "make a token";

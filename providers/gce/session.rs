@@ -61,7 +61,7 @@ impl<'a> Session<'a> {
         &self.project
     }
 
-    /// The same with so many tenths of the remaining time.
+    /// A copy of this session that gets only `tenths` tenths of the remaining time.
     pub(super) fn tenths(&self, tenths: u32) -> Self {
         let now = self.rest.lookup().io.clock().elapsed();
         let time = self.until.saturating_sub(now) / 10 * tenths;

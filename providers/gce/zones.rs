@@ -94,7 +94,7 @@ pub(super) async fn read(
     members: Option<&Members>,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
-    // The time limit of the whole lookup would hide the zone's own error.
+    // A zone must time out before the whole lookup does, or its own error would be lost.
     let part = &session.tenths(9);
     let one = |zone: String| async move {
         let mut found = Seen::default();

@@ -1,7 +1,7 @@
 //! Errors of the grammar, with their position.
 //!
-//! Pure. The kinds are those of go-discover, whose errors have no position. Names from the text are
-//! shortened and cleaned, so that an error fits on one log line.
+//! This module does no I/O. The kinds are those of go-discover, whose errors have no position.
+//! Names from the text are shortened and cleaned, so that an error fits on one log line.
 
 use std::fmt;
 

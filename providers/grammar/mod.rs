@@ -1,10 +1,10 @@
 //! The grammar of a config string: `key=value key="quoted value" ...`.
 //!
-//! Pure. It knows no providers or keys: it converts text to pairs and pairs to text. The rules and
-//! errors are those of go-discover (`config.go` at commit 010b5c1), because users bring their
-//! strings from there. There are three differences: an escape sequence whose bytes are not UTF-8 is
-//! a syntax error, every written string can be read back, and the length and the number of keys are
-//! limited.
+//! This module does no I/O. It knows no providers or keys: it converts text to pairs and pairs to
+//! text. The rules and errors are those of go-discover (`config.go` at commit 010b5c1), because
+//! users bring their strings from there. There are three differences: an escape sequence whose
+//! bytes are not UTF-8 is a syntax error, every written string can be read back, and the length and
+//! the number of keys are limited.
 
 #[cfg(test)]
 mod cases;

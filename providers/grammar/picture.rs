@@ -1,7 +1,8 @@
 //! Shows a text on one line, with a caret under one of its characters.
 //!
-//! Pure. Secrets are masked, and the caret stays in the right column. Characters that break the
-//! line or change its direction are replaced, and a long text is cut around the caret.
+//! This module does no I/O. Secrets are masked, and the caret stays in the right column. Characters
+//! that break the line or change its direction are replaced, and a long text is cut around the
+//! caret.
 
 use std::fmt;
 use std::ops::Range;

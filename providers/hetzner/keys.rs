@@ -1,13 +1,13 @@
 //! The keys of `provider=hetzner`, and the settings that they form.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use crate::keys::check_words;
 use crate::{Key, Query, QueryError};
 
 use super::NAME;
 
-/// Every key of its own, sorted.
+/// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::secret("api_token", "token of the project; default: `HCLOUD_TOKEN`")
         .variable("HCLOUD_TOKEN"),
@@ -57,7 +57,7 @@ pub(super) fn is_robot(query: &Query) -> bool {
     query.value("role") == Some("robot")
 }
 
-/// Refuses keys of one `role` with the other, because they would have no effect.
+/// Refuses keys that belong to the other `role`, because they would have no effect.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let of_cloud = [
         "api_token",

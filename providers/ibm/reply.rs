@@ -1,6 +1,6 @@
 //! The format of lists, search results and tokens.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::net::IpAddr;
 
@@ -82,7 +82,7 @@ impl<T> Page<T> {
 }
 
 impl Item {
-    /// Its resource name, if it has this very tag. IBM ignores the case of tags.
+    /// The name of the resource, if it has exactly this tag. IBM ignores the case of tags.
     pub(super) fn with_tag(self, tag: &str) -> Option<String> {
         let has = self.tags.iter().any(|one| one.eq_ignore_ascii_case(tag));
         has.then_some(self.crn)

@@ -43,7 +43,7 @@ impl Clock for SystemClock {
     }
 
     fn chance(&self) -> f64 {
-        // The standard library seeds this randomly, and changes the seed each time.
+        // The standard library seeds `RandomState` randomly, and changes the seed each time.
         let bits = RandomState::new().hash_one(0_u8);
         let thousandths = u16::try_from(bits % 1_001).unwrap_or_default();
         f64::from(thousandths) / 1_000.0
@@ -51,7 +51,6 @@ impl Clock for SystemClock {
 }
 
 /// A clock that stands still until a task waits for it, and then jumps to the end of the wait.
-/// Clones share the time.
 /// Clones share the time.
 #[derive(Debug, Clone, Default)]
 pub struct FakeClock {
@@ -78,7 +77,7 @@ impl Clock for FakeClock {
         Box::pin(tokio::task::yield_now())
     }
 
-    /// Always one, which gives the longest pause.
+    /// Always returns 1, which gives the longest pause.
     fn chance(&self) -> f64 {
         1.0
     }

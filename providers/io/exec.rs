@@ -43,7 +43,7 @@ pub struct Output {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum ExecError {
-    /// It could not be started, or its output could not be read.
+    /// The program could not be started, or its output could not be read.
     #[error("running {program}")]
     Failed {
         /// The program.
@@ -51,7 +51,7 @@ pub enum ExecError {
         /// The system's error.
         source: Arc<io::Error>,
     },
-    /// It was killed because its time was over.
+    /// The program was killed because it exceeded its time limit.
     #[error("{program} was killed after {deadline:?}")]
     Deadline {
         /// The program.
@@ -59,7 +59,7 @@ pub enum ExecError {
         /// The time limit.
         deadline: Duration,
     },
-    /// It wrote too much, and was killed.
+    /// The program wrote too much, and was killed.
     #[error("{program} wrote more than {bytes_max} bytes and was killed")]
     TooLarge {
         /// The program.
@@ -119,7 +119,7 @@ async fn check_rights(program: &Path) -> Result<(), ExecError> {
     const WRITABLE: u32 = 0o002;
     /// Mode bit of a folder: only the owner of a file may replace it.
     const STICKY: u32 = 0o1000;
-    // If it does not exist, starting it reports the error.
+    // If the program does not exist, starting it reports the error.
     let mode = async |path: &Path| tokio::fs::metadata(path).await.map_or(0, |at| at.mode());
     let refused = |path: &Path| {
         let path = path.display().to_string();

@@ -20,7 +20,7 @@ const PATH_CHARS_MAX: usize = 300;
 /// The content of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct File {
-    /// What is in it.
+    /// The bytes of the file.
     pub bytes: Vec<u8>,
     /// The time of its last change.
     pub modified: SystemTime,
@@ -61,7 +61,7 @@ pub enum FileError {
 
 /// Access to files.
 pub trait Files: fmt::Debug + Send + Sync {
-    /// Reads a file of at most so many bytes.
+    /// Reads a file, up to the given size limit in bytes.
     fn read<'a>(
         &'a self,
         path: &'a Path,

@@ -1,11 +1,11 @@
 //! The keys of `provider=k8s`, and the settings that they form.
 //!
-//! Pure. go-discover's keys have the same names and meaning here.
+//! This module does no I/O. go-discover's keys have the same names and meaning here.
 
 use super::NAME;
 use crate::{Key, Query, QueryError, place};
 
-/// Every key of its own, sorted.
+/// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::optional("cluster_domain", "domain of the cluster's names; default: `cluster.local`")
         .checked(check_name),
@@ -67,11 +67,11 @@ const REPLICAS_MAX: u32 = 1_000;
 /// Which address of a pod is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
-    /// That of the pod itself.
+    /// The pod's own address.
     Pod,
-    /// That of its node.
+    /// The address of the pod's node.
     Node,
-    /// Its DNS name.
+    /// The pod's DNS name.
     Name,
 }
 
@@ -177,9 +177,9 @@ type Names = &'static [&'static str];
 
 /// The keys that a source needs, and those that have no effect with it.
 const fn rules(source: &str) -> (Names, &'static [Names]) {
-    /// For the pods of a `StatefulSet`.
+    /// The keys that describe the pods of a `StatefulSet`.
     const ORDINALS: Names = &["replicas", "start", "stateful_set"];
-    /// For requests to the API.
+    /// The keys that apply to API requests.
     const API: Names = &[
         "context",
         "field_selector",
@@ -252,7 +252,7 @@ fn check_replicas(text: &str) -> Result<(), String> {
 }
 
 fn check_number(text: &str) -> Result<(), String> {
-    // Small enough that the highest ordinal does not overflow.
+    // The number must be small enough that the highest ordinal does not overflow.
     match text.parse::<u32>() {
         Ok(count) if count <= 1_000_000 => Ok(()),
         _ => Err(format!("is a number from 0 to 1000000, not `{text}`")),

@@ -1,8 +1,9 @@
 //! Reads a kubeconfig: the address of the API, and the credentials.
 //!
-//! Pure. Format: <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, read 2026.
-//! Unsupported settings are ignored, except those that change the user or the trusted certificates:
-//! these are errors. Errors contain names from the file, but no values.
+//! This module does no I/O. Format:
+//! <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, read 2026. Unsupported
+//! settings are ignored, except those that change the user or the trusted certificates: these are
+//! errors. Errors contain names from the file, but no values.
 
 use std::path::Path;
 

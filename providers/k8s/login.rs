@@ -203,8 +203,8 @@ async fn login_of(
     user: &User,
     wrong: &impl Fn(&str) -> ResolveError,
 ) -> Result<Login, ResolveError> {
-    // kubectl prefers a file to the text beside it for tokens, and the text to the file for
-    // certificates.
+    // If both a file and an inline value are given, kubectl prefers the file for tokens, and the
+    // inline value for certificates.
     let token = match (&user.token_file, &user.token) {
         (Some(path), _) => Some(text(&read(lookup, Path::new(path)).await?)),
         (None, token) => token.clone(),

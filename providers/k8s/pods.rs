@@ -1,8 +1,8 @@
 //! Converts pods to instances.
 //!
-//! Pure. As in go-discover, a pod is used if it is running and no condition says that it is not
-//! ready, and an annotation names its port. There are two differences: pods that are being deleted
-//! are left out, and an invalid port is an error.
+//! This module does no I/O. As in go-discover, a pod is used if it is running and no condition says
+//! that it is not ready, and an annotation names its port. There are two differences: pods that are
+//! being deleted are left out, and an invalid port is an error.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,9 +1,10 @@
 //! Merges the `EndpointSlices` of a Service to one instance per pod.
 //!
-//! Pure. Format: <https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/>, read
-//! 2026. A slice has up to 1,000 endpoints of one address family, so a Service has several slices.
-//! While an endpoint is moved, it may be in two of them. A missing condition means true for `ready`
-//! and false for `terminating`. Only the first address of an endpoint is used, as the documentation
+//! This module does no I/O. Format:
+//! <https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/>, read 2026. A slice
+//! has up to 1,000 endpoints of one address family, so a Service has several slices. While an
+//! endpoint is moved, it may be in two of them. A missing condition means true for `ready` and
+//! false for `terminating`. Only the first address of an endpoint is used, as the documentation
 //! says.
 
 use std::collections::HashMap;
@@ -94,7 +95,8 @@ impl Merged {
     }
 }
 
-/// Merges two endpoints of the same pod. The pod is used if one of them is.
+/// Merges two endpoints of the same pod. The pod is used if at least one of the endpoints is
+/// usable.
 fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
     for address in found.addresses {
         if known.addresses.iter().all(|one| one.host != address.host) {

@@ -1,11 +1,11 @@
 //! The keys of `provider=linode`.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use crate::keys::check_words;
 use crate::{AddressKind, Key, Query};
 
-/// Every key of its own, sorted.
+/// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "address_type",

@@ -1,6 +1,6 @@
 //! The format of the lists, and their conversion to instances.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -28,7 +28,7 @@ pub(super) struct Linode {
     region: Option<String>,
     tags: Option<Vec<String>>,
     ipv4: Option<Vec<IpAddr>>,
-    /// With a prefix length, such as `2600:3c03::1/128`.
+    /// The IPv6 address with a prefix length, such as `2600:3c03::1/128`.
     ipv6: Option<String>,
 }
 

@@ -57,12 +57,12 @@ impl Cloud {
             .map(|(cloud, ..)| cloud)
     }
 
-    /// Its word in `cloud=`.
+    /// The value that names this cloud in `cloud=`.
     pub(crate) fn word(self) -> &'static str {
         self.names().1
     }
 
-    /// Its readable name.
+    /// The cloud's name for display.
     pub(crate) fn title(self) -> &'static str {
         self.names().2
     }

@@ -1,6 +1,6 @@
 //! The key `group_of`, for clouds in which only the API knows the group of a machine.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use crate::{Instance, Kind, Query, QueryError, ResolveError, Rest};
 
@@ -23,7 +23,7 @@ pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryErro
     }
 }
 
-/// The error for a machine that is in no group of this kind. It is tried again, because a new
+/// The error for a machine that is in no group of this kind. The lookup is retried, because a new
 /// machine may be listed late.
 pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
     let cause = format!(

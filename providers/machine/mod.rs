@@ -65,7 +65,7 @@ pub(crate) async fn region(
         searched(lookup, key, &named);
         named
     };
-    // It becomes part of the host name to which the credentials are sent.
+    // The region becomes part of the host name to which the credentials are sent.
     if region
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || c == '-')

@@ -1,10 +1,11 @@
 //! Recognises the cloud of a machine by its facts.
 //!
-//! Pure. The signs are those of cloud-init (`tools/ds-identify`), systemd (`hwdb.d/40-imds.hwdb`)
-//! and the vendors' own programs, all read 2026. Where the vendor's complete text is known, the
-//! whole text is compared: a "Google Search Appliance" is not in Google's cloud. A virtual machine
-//! within a cloud machine shows its own strings and so counts as being in no cloud. That is
-//! intended, because metadata that it can reach describe the outer machine.
+//! This module does no I/O. The signs are those of cloud-init (`tools/ds-identify`), systemd
+//! (`hwdb.d/40-imds.hwdb`) and the vendors' own programs, all read 2026. Where the vendor's
+//! complete text is known, the whole text is compared: a "Google Search Appliance" is not in
+//! Google's cloud. A virtual machine within a cloud machine shows its own strings and so counts as
+//! being in no cloud. That is intended, because metadata that it can reach describe the outer
+//! machine.
 
 use super::{Cloud, Facts};
 
@@ -58,7 +59,7 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     ),
     (Cloud::Ibm, Sign::Has("chassis_asset_tag", "ibmcloud")),
     (Cloud::DigitalOcean, Sign::Is("sys_vendor", "DigitalOcean")),
-    // Only cloud servers show it. Dedicated servers show the maker of their board.
+    // Only cloud servers show this vendor name. Dedicated servers show the maker of their board.
     (Cloud::Hetzner, Sign::Is("sys_vendor", "Hetzner")),
     (Cloud::Linode, Sign::Is("sys_vendor", "Linode")),
     (Cloud::Linode, Sign::Is("sys_vendor", "Akamai")),
@@ -102,7 +103,7 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     ),
     (Cloud::VSphere, Sign::Begins("product_name", "VMware")),
     (Cloud::VSphere, Sign::Begins("sys_vendor", "VMware")),
-    // Only with UEFI. With SeaBIOS the machine only shows `QEMU`.
+    // This sign appears only with UEFI. With SeaBIOS the machine only shows `QEMU`.
     (
         Cloud::Proxmox,
         Sign::Is("bios_vendor", "Proxmox distribution of EDK II"),
@@ -134,8 +135,8 @@ impl Sign {
         })
     }
 
-    /// What the fact says, to follow its name. The rest of the fact is not shown, because a
-    /// kernel's command line may have secrets.
+    /// The matched text, for display after the fact's name. The rest of the fact is not shown,
+    /// because a kernel's command line may have secrets.
     pub(crate) fn value(self) -> String {
         match self {
             Self::Present(_) => String::new(),

@@ -1,7 +1,7 @@
 //! Collects the records of a service: its instances, their hosts and addresses, and what is still
 //! missing.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

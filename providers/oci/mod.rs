@@ -62,7 +62,7 @@ const ATTACHMENTS: &str = "ListVnicAttachments";
 
 const CARD: &str = "GetVnic";
 
-/// Simultaneous calls. Chosen: the API allows 20 per second for some lists.
+/// The most simultaneous calls. Chosen: the API allows 20 per second for some lists.
 const TOGETHER: usize = 8;
 
 /// The provider `oci`.

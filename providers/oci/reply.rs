@@ -1,6 +1,6 @@
 //! The format of instances, their network cards, and errors.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -104,7 +104,7 @@ impl Attachment {
 }
 
 impl Card {
-    /// Its addresses. Those of a secondary card are used only with `network`.
+    /// The addresses of the network card. Those of a secondary card are used only with `network`.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let private = self.private_ip.map(Address::private);
         let public = self.public_ip.map(Address::public);

@@ -1,6 +1,6 @@
 //! The format of a page of servers.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -38,7 +38,7 @@ pub(super) struct Server {
     name: Option<String>,
     status: String,
     metadata: Option<BTreeMap<String, String>>,
-    /// By the name of the network.
+    /// The server's addresses, by network name.
     addresses: Option<BTreeMap<String, Vec<Port>>>,
     #[serde(rename = "OS-EXT-AZ:availability_zone")]
     zone: Option<String>,

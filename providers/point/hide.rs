@@ -1,9 +1,9 @@
 //! Decides which values of a config string may be shown.
 //!
-//! Pure. A value is shown only if the provider's table has the key and does not call it secret.
-//! Everything else is hidden: values of misspelt keys, of keys that belong to a provider of another
-//! build, and words that belong to no key. Hiding too much does little harm, and a secret that was
-//! shown cannot be taken back.
+//! This module does no I/O. A value is shown only if the provider's table has the key and does not
+//! call it secret. Everything else is hidden: values of misspelt keys, of keys that belong to a
+//! provider of another build, and words that belong to no key. Hiding too much does little harm,
+//! and a secret that was shown cannot be taken back.
 
 use std::ops::Range;
 
@@ -51,16 +51,16 @@ const PLACES: &[&str] = &["_file", "_path", "_url"];
 /// Whether a value may be shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum View {
-    /// Yes: it is not secret according to the table.
+    /// The value may be shown: the key table does not mark it as secret.
     Open,
     /// The key is unknown, and its name does not suggest a secret.
     Unknown,
-    /// No.
+    /// The value must be hidden.
     Secret,
 }
 
-/// The tables that decide: that of the provider in the string, if it is known, and those of all
-/// providers.
+/// The key tables that decide what is secret: the table of the provider that the config string
+/// names, if it is known, and the tables of all providers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tables<'a> {
     pub(super) own: Option<Keys>,
@@ -245,7 +245,7 @@ impl Tables<'_> {
         is_part || self.is_sensitive(&pair.key) || behind(&pair.value)
     }
 
-    /// Whether a key is known, or so little misspelt that the right one is clear.
+    /// Whether a key is known, or is an obvious misspelling of a known key.
     fn is_near(&self, name: &str) -> bool {
         let mut tables = self.all.iter();
         let is_elsewhere = tables.any(|(_, keys)| named(keys, name).is_some());

@@ -1,7 +1,7 @@
 //! Shows where a config string is wrong, without showing its secrets.
 //!
-//! Pure. The grammar knows positions but no secrets, and a query knows keys but no positions. This
-//! module combines them.
+//! This module does no I/O. The grammar knows positions but no secrets, and a query knows keys but
+//! no positions. This module combines them.
 
 mod hide;
 mod parts;

@@ -1,7 +1,7 @@
 //! Finds parts of a text that must be hidden: the user and the query values of URLs, and what
 //! follows the name of a secret.
 //!
-//! Pure. If a text can be read in two ways, more is hidden.
+//! This module does no I/O. If a text can be read in two ways, more is hidden.
 
 use std::ops::Range;
 

@@ -48,7 +48,7 @@ const ADDRESSES: &str = "list addresses of a guest";
 /// The port of the API.
 const PORT: u16 = 8006;
 
-/// Simultaneous calls. Chosen: a node handles three by default, and queues the others.
+/// The most simultaneous calls. Chosen: a node handles three by default, and queues the others.
 const TOGETHER: usize = 8;
 
 /// The provider `proxmox`.
@@ -143,7 +143,7 @@ async fn addressed(
     let outcome = async {
         let reply = call.send().await?;
         if reply.status != 200 {
-            // It has no addresses yet. They are known once its guest agent runs.
+            // The guest has no addresses yet. They are known once its guest agent runs.
             return Ok(instance);
         }
         let interfaces = if is_container {

@@ -1,6 +1,6 @@
 //! The format of guests and their network interfaces.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::net::IpAddr;
 
@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::GUESTS;
 use crate::{Address, Instance, Kind, Reply, escape, judge_status};
 
-/// Every answer is wrapped in this.
+/// The envelope around every reply of the API.
 #[derive(Debug, Deserialize)]
 pub(super) struct Data<T> {
     pub(super) data: T,
@@ -18,12 +18,12 @@ pub(super) struct Data<T> {
 /// A virtual machine or container.
 #[derive(Debug, Deserialize)]
 pub(super) struct Guest {
-    /// Such as `qemu/100` or `lxc/101`.
+    /// The guest's id, such as `qemu/100` or `lxc/101`.
     pub(super) id: String,
     name: Option<String>,
     node: String,
     status: String,
-    /// Separated by semicolons.
+    /// The guest's tags, separated by semicolons.
     tags: Option<String>,
     template: Option<u8>,
 }
@@ -69,7 +69,7 @@ impl Guest {
         self.id.starts_with("lxc/")
     }
 
-    /// The path for its addresses.
+    /// The API path that returns the guest's addresses.
     pub(super) fn path(&self) -> String {
         let (kind, number) = self.id.split_once('/').unwrap_or_default();
         let below = if self.is_container() {
@@ -108,7 +108,7 @@ impl Guest {
 }
 
 impl Interface {
-    /// Its addresses that can be reached from outside.
+    /// The interface's addresses that can be reached from outside.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let is_inner = INNER.iter().any(|name| self.name.starts_with(name));
         let told = self.ip_addresses.into_iter().flatten();

@@ -20,15 +20,16 @@ const PAUSE_FIRST: Duration = Duration::from_millis(250);
 /// The longest pause that this crate chooses itself, because the time limit of a lookup is short.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// After the pause that a throttling API asks for, each caller waits for another random time, at
-/// first up to this one. It doubles with each attempt. Chosen: if 200 agents start at once and the
-/// API allows 20 calls per second, 160 of them are throttled, and if they came back faster than 20
-/// per second they would be throttled again. In 20,000 simulated starts, the share of agents that
-/// needed a fifth call was 1.7 % with 6 s, 0.3 % with 7 s, and zero with 8 s or more. The rest is
-/// reserve for slow machines.
+/// After the pause that a throttling API asks for, each caller waits for an extra random time, at
+/// first up to this limit. The limit doubles with each attempt. Chosen: if 200 agents start at once
+/// and the API allows 20 calls per second, 160 of them are throttled, and if they came back faster
+/// than 20 per second they would be throttled again. In 20,000 simulated starts, the share of
+/// agents that needed a fifth call was 1.7 % with 6 s, 0.3 % with 7 s, and zero with 8 s or more.
+/// The rest is reserve for slow machines.
 const SPREAD_FIRST: Duration = Duration::from_secs(10);
 
-/// One attempt gets this fraction of the time limit, so that one that hangs can be repeated.
+/// One attempt gets the time limit divided by this number, so that an attempt that hangs can be
+/// repeated.
 const TRIES_IN_DEADLINE: u32 = 3;
 
 /// The most redirects in one call.
@@ -83,7 +84,7 @@ fn doubled(first: Duration, attempt: u32) -> Duration {
     first.saturating_mul(1 << attempt.saturating_sub(1).min(16))
 }
 
-/// One attempt. The inner result is final.
+/// Makes one attempt. The inner result is final; the outer error may be retried.
 async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, Setback> {
     let lookup = call.rest.lookup;
     let left = call.rest.until.saturating_sub(lookup.io.clock().elapsed());

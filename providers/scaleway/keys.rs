@@ -1,10 +1,10 @@
 //! The keys of `provider=scaleway`, and the zones that they select.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use crate::Key;
 
-/// Every key of its own, sorted.
+/// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::optional("organization", "no effect: the token belongs to one organization"),
     Key::optional("project", "id of the project; default: all that the token may read")

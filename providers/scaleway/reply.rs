@@ -1,6 +1,6 @@
 //! The format of instances, private addresses, and an instance's metadata.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::net::IpAddr;
 
@@ -47,7 +47,7 @@ pub(super) struct Ips {
 /// An address that IPAM assigned.
 #[derive(Debug, Deserialize)]
 pub(super) struct Ip {
-    /// With a prefix length, such as `172.16.0.2/22`.
+    /// The address with a prefix length, such as `172.16.0.2/22`.
     address: String,
     resource: Option<Resource>,
 }

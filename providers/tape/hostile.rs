@@ -59,7 +59,7 @@ impl Hostile {
         }
     }
 
-    /// All of them.
+    /// Every kind of bad reply.
     pub(crate) const ALL: [Self; 17] = [
         Self::Hang,
         Self::Endless,
@@ -81,7 +81,7 @@ impl Hostile {
     ];
 }
 
-/// Whether the connection continues.
+/// Plays a bad reply. Returns whether the connection stays open.
 pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked: &Asked) -> bool {
     let json = "content-type: application/json\r\n";
     let whole = |status: u16, headers: &str, body: &str| {

@@ -34,7 +34,7 @@ impl Take {
         Self::of("POST", target)
     }
 
-    /// Any method.
+    /// An expected request with the given method and target.
     pub(crate) fn of(method: &'static str, target: &str) -> Self {
         Self {
             method,

@@ -1,6 +1,6 @@
 //! The format of a page of instances, and of errors.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::net::IpAddr;
 

@@ -36,7 +36,7 @@ struct Member {
     auto_scaling_group_id: String,
 }
 
-/// The ids of all instances in the group of this one.
+/// The ids of all instances in the same scaling group as the given instance.
 pub(super) async fn members(
     rest: &Rest<'_>,
     account: Account,

@@ -39,7 +39,7 @@ const ENDPOINT: &str = "https://api.upcloud.com";
 
 const OPERATION: &str = "list servers";
 
-/// Simultaneous calls. Chosen: the servers of a cluster take one round trip.
+/// The most simultaneous calls. Chosen: enough to query all servers of a cluster in one round trip.
 const TOGETHER: usize = 8;
 
 /// The provider `upcloud`.

@@ -1,6 +1,6 @@
 //! The format of servers. The API wraps each list in an object.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use serde::Deserialize;
 
@@ -80,7 +80,7 @@ struct Ip {
 }
 
 impl Server {
-    /// Its id, and that of its group.
+    /// The id of the server, and the id of its group.
     pub(super) fn group(&self) -> (&str, Option<&str>) {
         (&self.uuid, self.group.as_deref())
     }

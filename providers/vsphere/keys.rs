@@ -1,10 +1,10 @@
 //! The keys of `provider=vsphere`.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use crate::{Key, time};
 
-/// Every key of its own, sorted.
+/// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::filled("category_name", "name of the tag's category"),
     Key::optional("host", "vCenter, with an optional port").variable("VSPHERE_SERVER"),

@@ -38,7 +38,7 @@ const MACHINES: &str = "list virtual machines";
 
 const GUEST: &str = "list addresses of a guest";
 
-/// Simultaneous calls. Chosen: vCenter handles some hundred sessions.
+/// The most simultaneous calls. Chosen: vCenter handles some hundred sessions.
 const TOGETHER: usize = 8;
 
 /// Machines in one call. Their ids are part of the URL, with about ten characters each.
@@ -143,7 +143,7 @@ async fn addressed(
     let outcome = async {
         let reply = call.send().await?;
         if reply.status != 200 {
-            // It has no addresses yet. They are known once the guest runs.
+            // The machine has no addresses yet. They are known once the guest runs.
             return Ok(instance);
         }
         let interfaces: Vec<reply::Interface> = call.parse(&reply)?;

@@ -1,6 +1,6 @@
 //! The format of tagged objects, machines, and network interfaces of guests.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::net::IpAddr;
 
@@ -87,7 +87,7 @@ impl Machine {
 }
 
 impl Interface {
-    /// Its addresses that can be reached from outside.
+    /// The interface's addresses that can be reached from outside.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let configured = self.ip.filter(|_ip| self.nic.is_some());
         let all = configured.into_iter().flat_map(|ip| ip.ip_addresses);

@@ -85,7 +85,7 @@ async fn named(
             return Ok(id);
         }
     }
-    // It may be created later. Returning an empty list would hide a misspelt name.
+    // The object may be created later. Returning an empty list would hide a misspelt name.
     let error = rest.error(Kind::Answer, operation).with("name", wanted);
     Err(error.with("reply", "vCenter shows this user nothing of this name"))
 }

@@ -1,6 +1,6 @@
 //! The format of a page of instances.
 //!
-//! Pure. Missing values are empty strings.
+//! This module does no I/O. Missing values are empty strings.
 
 use serde::Deserialize;
 

@@ -135,7 +135,7 @@ impl Watch {
     /// Starts a task for each query.
     ///
     /// # Panics
-    /// Outside of a Tokio runtime.
+    /// If called outside of a Tokio runtime.
     pub fn start(self) -> Changes {
         let (sender, receiver) = mpsc::channel(UPDATES_MAX);
         let mut tasks = JoinSet::new();

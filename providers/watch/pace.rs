@@ -10,16 +10,16 @@ use crate::{Answer, ResolveError, Retry};
 /// TTL.
 pub(super) const REFRESH_MIN: Duration = Duration::from_secs(1);
 
-/// The first pause after an error is between half of this and all of it. It doubles with each
-/// error.
+/// The first pause after an error is between half of this duration and all of it. It doubles with
+/// each error.
 const PAUSE_FIRST: Duration = Duration::from_secs(1);
 
-/// The same for an answer with gaps. Chosen: the contacts that were found are enough to join, and
-/// an API that fails partly is probably overloaded.
+/// The first pause after an answer with gaps. Chosen: the contacts that were found are enough to
+/// join, and an API that fails partly is probably overloaded.
 const PAUSE_PART: Duration = Duration::from_secs(10);
 
-/// After a pause that an API asked for, each caller waits for another random time of at least up to
-/// this one, so that callers do not all return at once.
+/// After a pause that an API asked for, each caller waits for an extra random time, so that callers
+/// do not all return at once. The range of that random time is at least this long.
 const SPREAD_MIN: Duration = Duration::from_secs(10);
 
 /// The result of a lookup.

@@ -28,7 +28,8 @@ pub(super) struct Source {
     is_silent: bool,
 }
 
-/// If this is equal for two states, the reader is not notified.
+/// The part of the state that is compared between lookups. The reader is not notified while it
+/// stays equal.
 type Face = (Vec<Contact>, Vec<(String, Kind)>, Option<Kind>, bool);
 
 impl Source {
@@ -135,7 +136,7 @@ impl Source {
         (self.contacts.clone(), gaps, error, self.is_cached)
     }
 
-    /// Returns whether the reader still exists.
+    /// Sends an update. Returns whether the reader still exists.
     async fn tell(
         &self,
         sender: &Sender<Update>,

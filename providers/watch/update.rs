@@ -1,6 +1,6 @@
 //! An update of a watch.
 //!
-//! Pure.
+//! This module does no I/O.
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;

@@ -35,8 +35,8 @@ impl Join {
         }
         let client = self.agent.client(&world.env)?;
         let mut joined = 0_usize;
-        // A list of all servers includes this one, and Consul counts it as a success. Alone, it is
-        // an error here.
+        // A list of all servers includes the agent's own address, and Consul counts joining it as a
+        // success. Here it is an error unless another address was joined.
         let mut own = Vec::new();
         let mut params = vec![("others", "")];
         params.extend(self.wan.then_some(("wan", "1")));

@@ -69,7 +69,8 @@ impl Leave {
     }
 }
 
-/// The steps so far, a moment later, from the endpoint that says why an agent does not serve.
+/// Waits a moment, and then reads the steps of the leave so far from the endpoint that says why an
+/// agent does not serve.
 async fn seen_stages(client: &Client) -> Vec<String> {
     tokio::time::sleep(LOOK_EVERY).await;
     let asked = client.get("/v1/agent/why", "", &[]).await;

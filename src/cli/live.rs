@@ -90,7 +90,7 @@ fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Ve
     changed.chain(gone).collect()
 }
 
-/// Does something. If it takes long, prints on standard error what it is, in a terminal with the
+/// Awaits `work`. If that takes long, prints `what` on standard error; a terminal also shows the
 /// elapsed seconds.
 pub(super) async fn wait_for<T>(world: &mut World, what: &str, work: impl Future<Output = T>) -> T {
     let begin = Instant::now();

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::connect::AgentOptions;
 use super::{Failure, World};
 
-/// The id of the check that puts a node into maintenance mode, and the beginning of those for
+/// The id of the check that puts a node into maintenance mode, and the id prefix of such checks for
 /// services.
 const NODE_CHECK: &str = "_node_maintenance";
 const SERVICE_CHECK: &str = "_service_maintenance:";

@@ -71,12 +71,12 @@ const NOT_READY: u8 = 2;
 const PARTIAL: u8 = 3;
 /// The command whose options are generated from the table of settings.
 const AGENT: &str = "agent";
-/// The command whose subcommand has the same options.
+/// The command whose subcommand has the same options as `agent`.
 const CONFIG: &str = "config";
 /// Unknown command.
 const NO_COMMAND: u8 = 127;
 
-/// Everything except the network that a command uses.
+/// Everything that a command uses from its process: streams and environment, but not the network.
 pub struct World {
     /// Standard output and standard error.
     pub out: Out,

@@ -20,7 +20,7 @@ pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
     command
 }
 
-/// SIGINT and SIGTERM. Once this exists, they no longer end the process by themselves.
+/// Listens for SIGINT and SIGTERM. Once a listener exists, these signals no longer end the process.
 pub(super) struct Interrupt([Signal; 2]);
 
 impl Interrupt {

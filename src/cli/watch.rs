@@ -165,7 +165,7 @@ impl Watch {
             state: self.state.clone(),
             name: self.name.clone(),
             filter: self.filter.clone().unwrap_or_default(),
-            // Both are set by the options that all reading commands have.
+            // Staleness and datacenter are set by the options that all reading commands have.
             is_stale: false,
             datacenter: String::new(),
         }

@@ -70,9 +70,9 @@ pub struct Config {
     /// Keys with which messages are only decrypted: at most 8, without duplicates and without
     /// `encrypt`. Empty if `encrypt` is not set.
     pub encrypt_accept: Vec<GossipKey>,
-    /// With a key, refuse unencrypted gossip.
+    /// If a gossip key is set, refuse unencrypted gossip.
     pub encrypt_verify_incoming: bool,
-    /// With a key, encrypt outgoing gossip.
+    /// If a gossip key is set, encrypt outgoing gossip.
     pub encrypt_verify_outgoing: bool,
     /// Neither read nor write the keyring in the data directory.
     pub disable_keyring_file: bool,
@@ -104,7 +104,7 @@ pub struct Config {
     pub http: HttpConfig,
     /// The web page.
     pub ui: UiConfig,
-    /// Services, checks and watches of files.
+    /// Services, checks and watches from configuration files.
     pub definitions: Definitions,
     /// Which checks may run programs.
     pub script_checks: ScriptChecks,
@@ -379,7 +379,7 @@ words! {
     LogLevel {
         /// Everything, including packets.
         Trace = "TRACE",
-        /// Decisions.
+        /// The decisions that the agent makes.
         Debug = "DEBUG",
         /// Normal events.
         Info = "INFO",

@@ -14,7 +14,7 @@ use crate::types::parse_switch;
 
 /// A value with the wrong shape.
 pub(super) struct ShapeError {
-    /// Its place.
+    /// Where the value was set.
     pub(super) place: Place,
     /// The value, for the error.
     pub(super) found: String,

@@ -38,7 +38,7 @@ fn block(entries: Vec<Entry>) -> Dict {
         if tree == Tree::Null {
             continue;
         }
-        // Merged, two `check` blocks would be one check with the fields of both.
+        // If two `check` blocks were merged, they would become one check with the fields of both.
         let key = if key == "check" && dict.contains_key(&key) {
             "checks".to_owned()
         } else {

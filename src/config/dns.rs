@@ -22,7 +22,7 @@ pub struct DnsConfig {
     pub recursors: Vec<SocketAddr>,
     /// Whether any server may answer, and not only the leader.
     pub allow_stale: bool,
-    /// How old an answer of another server may be.
+    /// How old an answer from a server other than the leader may be.
     pub max_stale: Duration,
     /// The TTL of answers about nodes.
     pub node_ttl: Duration,

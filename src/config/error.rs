@@ -67,7 +67,7 @@ pub enum ConfigError {
     /// A syntax error in a file.
     #[error("failed to parse {place}: {why}")]
     Syntax {
-        /// The place.
+        /// Where the syntax error is.
         place: String,
         /// What is wrong.
         why: String,
@@ -75,7 +75,7 @@ pub enum ConfigError {
     /// An unknown setting.
     #[error("{place}: invalid config key {key}{}", did_you_mean(*nearest))]
     UnknownKey {
-        /// The place.
+        /// Where the setting was given.
         place: String,
         /// The name, with dots between blocks.
         key: String,
@@ -85,7 +85,7 @@ pub enum ConfigError {
     /// A value of the wrong type.
     #[error("{place}: {key} takes {wanted}, not {found}")]
     Shape {
-        /// The place.
+        /// Where the value was set.
         place: String,
         /// The setting.
         key: String,
@@ -97,7 +97,7 @@ pub enum ConfigError {
     /// An invalid value.
     #[error("{place}: {key} = {value:?} {why}")]
     Value {
-        /// The place.
+        /// Where the value was set.
         place: String,
         /// The setting.
         key: &'static str,
@@ -144,7 +144,8 @@ pub enum ConfigError {
         /// The words, without secrets.
         arguments: String,
     },
-    /// A setting that only Consul has. Version 0.1 reported it; today each has its own verdict.
+    /// A setting that only Consul has. Version 0.1 reported this error; today the table of settings
+    /// says how each such setting is handled.
     #[error("{place}: invalid config key {key}: Consul has this setting, quorate does not")]
     NotHere {
         /// Where it was set.

@@ -62,7 +62,7 @@ fn find_in_dir(
     for path in paths.into_iter().filter(|path| !path.is_dir()) {
         match format.or_else(|| format_of(&path)) {
             Some(format) => found.push(Found { path, format }),
-            // Packages keep the environment of the unit here.
+            // Packages keep the environment variables of the systemd unit in this file.
             None if path.ends_with("consul.env") => {}
             None => report.warn(format!(
                 "skipping file {}, extension must be .hcl, .json or .toml, or config format must \

@@ -62,7 +62,7 @@ pub struct UnixSockets {
     pub mode: Option<u32>,
 }
 
-/// The rules of the HTTP API. Each field is a setting.
+/// The limits and access restrictions of the HTTP API. Each field is a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpConfig {
     /// Headers that are added to every answer.

@@ -19,8 +19,8 @@ pub(super) struct Machine {
     pub(super) host_name: Option<String>,
     /// The addresses of its interfaces, as the system lists them.
     pub(super) interfaces: Vec<Interface>,
-    /// Whether this stands for any machine. Templates that match no interface then still produce an
-    /// address.
+    /// Whether this is a placeholder for an arbitrary machine. Templates that match no interface
+    /// then still produce an address.
     pub(super) is_any: bool,
 }
 
@@ -40,8 +40,8 @@ impl Machine {
         }
     }
 
-    /// Any machine, with a name and one address of each kind. For checking files that will be used
-    /// on another machine.
+    /// A placeholder machine, with a name and one address of each kind. For checking files that
+    /// will be used on another machine.
     pub(super) fn any() -> Self {
         let addrs: [IpAddr; 2] = [
             Ipv4Addr::new(10, 0, 0, 1).into(),
@@ -90,7 +90,8 @@ impl Machine {
     }
 
     /// The machine's private IPv4 addresses, sorted: RFC 1918, and the shared address space of RFC
-    /// 6598, which some clouds use internally. Without any, the others that Consul calls private.
+    /// 6598, which some clouds use internally. If there are none, the other addresses that Consul
+    /// calls private.
     pub(super) fn private_v4(&self) -> Vec<IpAddr> {
         const PRIVATE: &[&str] = &[
             "10.0.0.0/8",

@@ -32,7 +32,7 @@ impl Merged {
         self.root.find_ref(key)
     }
 
-    /// The place of a value.
+    /// Where a value was set.
     pub(super) fn place(&self, value: &Value) -> String {
         let metadata = self.figment.get_metadata(value.tag());
         let source = metadata.and_then(|metadata| metadata.source.as_ref());

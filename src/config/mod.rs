@@ -116,7 +116,7 @@ pub fn load_files(
 pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, ConfigErrors> {
     let given = CommandLine {
         paths: paths.to_vec(),
-        // The only required setting. Nothing is stored there.
+        // `data_dir` is the only required setting. Nothing is stored in this directory.
         fragments: vec!["data_dir = \"/\"".to_owned()],
         ..CommandLine::default()
     };

@@ -4,10 +4,10 @@ use std::fmt;
 
 use super::syntax::Spot;
 
-/// The name for flags.
+/// The kind of source that is shown for values from flags.
 pub(super) const FLAG: &str = "flag";
 
-/// The place of a value.
+/// Where a value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Place {
     /// The default in the table of settings.

@@ -17,21 +17,21 @@ pub struct Definitions {
 /// Which checks may run programs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ScriptChecks {
-    /// None.
+    /// No check may run a program.
     #[default]
     Off,
-    /// Those from configuration files: `enable_local_script_checks`.
+    /// Only checks from configuration files: `enable_local_script_checks`.
     Local,
-    /// Also those registered over HTTP: `enable_script_checks`.
+    /// Also checks registered over HTTP: `enable_script_checks`.
     All,
 }
 
 /// The web page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UiConfig {
-    /// Whether there is one.
+    /// Whether the web page is served.
     pub enabled: bool,
-    /// Its path, with a slash at both ends.
+    /// The page's path, with a slash at both ends.
     pub content_path: String,
     /// The name of this cluster on the page, to tell clusters apart.
     pub label: Option<String>,

@@ -7,13 +7,13 @@ pub struct TelemetryConfig {
     pub statsd: Option<String>,
     /// Host and port of a server that supports tags, such as Datadog's agent.
     pub dogstatsd: Option<String>,
-    /// Tags for every value that is sent to it, each as `name:value`.
+    /// Tags for every value that is sent to the `dogstatsd` server, each as `name:value`.
     pub dogstatsd_tags: Vec<String>,
-    /// The first part of the names that Consul has too.
+    /// The prefix of the metrics that have Consul's names.
     pub metrics_prefix: String,
-    /// Whether the names of gauges are without the machine's host name.
+    /// Whether to leave the machine's host name out of the names of gauges.
     pub disable_hostname: bool,
-    /// Beginnings of names, each after `+` to allow or `-` to block such metrics.
+    /// Prefixes of metric names, each preceded by `+` to allow or `-` to block such metrics.
     pub prefix_filter: Vec<String>,
     /// Whether metrics that match no filter are allowed.
     pub filter_default: bool,

@@ -26,7 +26,7 @@ pub struct TlsBlock {
     pub ca_path: Option<PathBuf>,
     /// The agent's certificate.
     pub cert_file: Option<PathBuf>,
-    /// Its key.
+    /// The private key of the agent's certificate.
     pub key_file: Option<PathBuf>,
     /// The oldest accepted TLS version.
     pub min_version: Option<MinVersion>,

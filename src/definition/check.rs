@@ -44,11 +44,11 @@ pub struct CheckDefinition {
 /// How many equal results in a row change the state of a check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RunLimits {
-    /// Successful runs before it is passing.
+    /// Successful runs before the check is passing.
     pub before_passing: u32,
-    /// Failed runs before it is a warning.
+    /// Failed runs before the check is a warning.
     pub before_warning: u32,
-    /// Failed runs before it is critical.
+    /// Failed runs before the check is critical.
     pub before_critical: u32,
 }
 

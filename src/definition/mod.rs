@@ -44,7 +44,7 @@ impl DefinitionError {
     }
 }
 
-/// Refuses the first field that nobody took out.
+/// Refuses the first field that the parser did not consume, because it is unknown.
 fn nothing_left(object: &Loose) -> Result<(), DefinitionError> {
     match object.left().next() {
         None => Ok(()),

@@ -80,7 +80,8 @@ pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), De
         connect,
         locality: locality(from)?,
     };
-    // There are no access rights. Namespaces and partitions are refused where they are asked for.
+    // The token is ignored, because there are no ACLs. Namespaces and partitions are refused where
+    // they are asked for.
     drop(from.take("Token"));
     add_tagged_addresses(&mut service);
     Ok((service, wants_sidecar))

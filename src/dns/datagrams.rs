@@ -61,7 +61,7 @@ impl Datagrams {
     /// The operating system's error.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// This method is cancel safe.
     pub(super) async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, Way)> {
         if !self.is_open {
             let (length, client) = self.socket.recv_from(buffer).await?;

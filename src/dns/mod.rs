@@ -38,7 +38,8 @@ enum Transport {
     Tcp,
 }
 
-/// Passes on a panic in an answer, which ends the agent: it must not go on with half of its parts.
+/// Propagates the panic of a task that answered a question. That ends the agent, which must not
+/// keep running half broken.
 fn pass_panic_on(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()

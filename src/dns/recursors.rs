@@ -17,8 +17,8 @@ use crate::config::{DnsConfig, RecursorStrategy};
 use crate::host::descriptor_share;
 
 /// The most questions that are forwarded at the same time, each on its own socket; further ones
-/// wait. Never more than a twelfth of the file descriptors. An estimate: far more than come in a
-/// second, unless a name server hangs.
+/// wait. Never more than a twelfth of the file descriptors. The value is an estimate, far above the
+/// questions of one second; it should be reached only if a name server hangs.
 const ASKED_MAX: usize = 256;
 /// Length of a DNS header, in bytes.
 const HEADER_BYTES: usize = 12;
@@ -33,7 +33,7 @@ const NO_SUCH_NAME: u8 = 3;
 pub(super) struct Recursors {
     addrs: Vec<SocketAddr>,
     strategy: RecursorStrategy,
-    /// How long each of them may take.
+    /// The time limit for each name server.
     patience: Duration,
     slots: Semaphore,
 }

@@ -6,9 +6,10 @@ use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 /// What is wrong with a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// It isn't a question. It gets no answer, or two servers could answer each other for ever.
+    /// The message isn't a question. It gets no answer, or two servers could answer each other for
+    /// ever.
     NoQuestion,
-    /// It is answered with this response code.
+    /// The message is answered with this response code.
     Refused(ResponseCode),
 }
 

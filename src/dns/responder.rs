@@ -66,7 +66,7 @@ impl Responder {
                     kind: query.query_type,
                     ttl: 0,
                     adds_metadata: self.settings.enable_additional_node_meta_txt,
-                    // One more than fits, which shows that something was left out.
+                    // Ask for one more record than fits, to detect that records were left out.
                     most: room.answers.saturating_add(1),
                 };
                 let started = std::time::Instant::now();

@@ -30,7 +30,7 @@ impl Names {
     /// and finished a read since this call started.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// Returns the errors of `read`.
     pub(super) async fn get<E>(
         &self,
         address: IpAddr,

@@ -19,8 +19,8 @@ use super::{QUESTION_BYTES_MAX, Transport, pass_panic_on, request};
 use crate::host::Refused;
 
 /// The most questions that wait for a server or a recursor at the same time. Further ones are
-/// answered with SERVFAIL, and the client asks elsewhere. An estimate: far more than come in a
-/// second, unless no server answers.
+/// answered with SERVFAIL, and the client asks elsewhere. The value is an estimate, far above the
+/// questions of one second; it should be reached only if no server answers.
 const WAITING_MAX: usize = 1_024;
 /// Pause after a failed receive, so that a lasting error doesn't keep a CPU busy.
 const RECEIVE_REST: Duration = Duration::from_millis(100);

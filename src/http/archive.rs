@@ -1,7 +1,7 @@
 //! The file of `/v1/snapshot`: a gzipped tar archive of `meta.json`, `state.bin` and `SHA256SUMS`.
 //!
-//! The layout is Consul's, so that backup tools can verify it. The content of `state.bin` is not.
-//! All functions here block for as long as the state is large.
+//! The layout is Consul's, so that backup tools can verify it. The content of `state.bin` differs
+//! from Consul's. All functions here block, for a time that grows with the size of the state.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -31,7 +31,7 @@ const JITTER_SHARE: u32 = 16;
 /// How long a client may take to send a value. Chosen: enough for half a MiB at 17 KiB/s.
 const VALUE_WITHIN: Duration = Duration::from_secs(30);
 
-/// The defaults for what a request leaves open.
+/// The defaults for parameters that a request omits.
 #[derive(Debug, Clone, Copy)]
 struct Unsaid {
     /// How long a blocking query waits.
@@ -237,7 +237,7 @@ impl Ask {
         }
     }
 
-    /// The request with the settings of the API. `path` is the endpoint's.
+    /// Applies the API's settings to the request. `path` is the path of the endpoint.
     pub(super) fn under(mut self, config: &HttpConfig, path: &str) -> Self {
         self.params.unsaid = Unsaid::new(config, path);
         self

@@ -58,19 +58,19 @@ impl<'de> Deserialize<'de> for GoDuration {
 pub struct AutopilotConfigJson {
     /// Remove dead servers.
     pub cleanup_dead_servers: bool,
-    /// A server with an older last contact is unhealthy.
+    /// A server whose last contact with the leader is older than this is unhealthy.
     pub last_contact_threshold: GoDuration,
-    /// A server that is further behind is unhealthy.
+    /// A server that trails the leader by more log entries than this is unhealthy.
     pub max_trailing_logs: u64,
     /// Do not remove dead servers if fewer would remain.
     pub min_quorum: u64,
     /// How long a new server has to be healthy before it becomes a voter.
     pub server_stabilization_time: GoDuration,
-    /// Without effect.
+    /// Accepted for compatibility with Consul; has no effect.
     pub redundancy_zone_tag: String,
-    /// Without effect.
+    /// Accepted for compatibility with Consul; has no effect.
     pub disable_upgrade_migration: bool,
-    /// Without effect.
+    /// Accepted for compatibility with Consul; has no effect.
     pub upgrade_version_tag: String,
     /// Raft index of the first write.
     pub create_index: u64,
@@ -229,7 +229,7 @@ pub struct AutopilotStateJson {
     pub healthy: bool,
     /// How many more voters may fail.
     pub failure_tolerance: u64,
-    /// The same number, because there are no redundancy zones.
+    /// Equal to `failure_tolerance`, because there are no redundancy zones.
     pub optimistic_failure_tolerance: u64,
     /// Every server by its id.
     pub servers: BTreeMap<String, AutopilotServerJson>,

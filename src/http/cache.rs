@@ -31,7 +31,7 @@ const REST: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Cached {
     pub(super) found: Found,
-    /// Whether it was in the cache already.
+    /// Whether the answer was in the cache already.
     pub(super) is_hit: bool,
     pub(super) age: Duration,
 }

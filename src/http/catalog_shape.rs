@@ -156,13 +156,13 @@ pub(super) struct SessionJson {
     id: String,
     name: String,
     pub(super) node: String,
-    /// In nanoseconds.
+    /// The lock delay, in nanoseconds.
     lock_delay: u64,
     behavior: &'static str,
     #[serde(rename = "TTL")]
     ttl: String,
     node_checks: Vec<String>,
-    /// Null if there are none.
+    /// The service checks that the session depends on; null if there are none.
     service_checks: Option<Vec<ServiceCheckJson>>,
     create_index: u64,
     modify_index: u64,

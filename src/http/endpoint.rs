@@ -205,7 +205,7 @@ async fn serve(
     }
 }
 
-/// The common checks, and then those of this endpoint.
+/// Runs the checks that all endpoints share, and then the endpoint's own checks.
 fn check(endpoint: &Endpoint, behind: &Behind, ask: &Ask) -> Result<(), Refusal> {
     refuse_enterprise(ask)?;
     for parameter in endpoint.refuses {
@@ -270,7 +270,8 @@ fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
     const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
     let headers = response.headers_mut();
     headers.insert(POLICY, HeaderValue::from_static("allow"));
-    // The operator's own headers may contain `Vary: Origin` already, so this one is added to them.
+    // The operator's own headers may contain `Vary: Origin` already, so append this value instead
+    // of replacing theirs.
     headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     // A browser must not interpret stored values as web pages.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

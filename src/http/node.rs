@@ -32,7 +32,7 @@ pub enum NodeError {
     /// There was no leader, or none that can be reached, within the hold time.
     #[error("No cluster leader")]
     NoLeader,
-    /// A client that knows no server.
+    /// This agent is a client and knows no server.
     #[error("No known Consul servers")]
     NoServers,
     /// The node or member in the request does not exist.
@@ -49,12 +49,12 @@ pub enum NodeError {
 /// The consistency of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Consistency {
-    /// From the leader, under its lease.
+    /// Read from the leader, under its lease.
     #[default]
     Default,
-    /// From the leader, after a quorum has confirmed its leadership.
+    /// Read from the leader, after a quorum has confirmed its leadership.
     Consistent,
-    /// From any server's own copy of the state.
+    /// Read from any server's own copy of the state.
     Stale,
 }
 
@@ -162,9 +162,10 @@ pub enum PeerName {
 pub struct Abandoned {
     /// The id that the cluster would have had.
     pub cluster: ClusterId,
-    /// Names of its other members.
+    /// Names of the other members of the bootstrap.
     pub others: Vec<String>,
-    /// Whether raft had data for it. Then the agent restarts and deletes them.
+    /// Whether raft had data for the abandoned cluster. If so, the agent restarts and deletes that
+    /// data.
     pub wipes_raft: bool,
 }
 
@@ -326,6 +327,6 @@ pub trait Node: Send + Sync + 'static {
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
-    /// Ends a bootstrap that this server has promised to and that cannot finish.
+    /// Ends a bootstrap that this server has promised to take part in and that cannot finish.
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>>;
 }

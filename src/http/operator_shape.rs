@@ -18,7 +18,8 @@ pub(super) struct SuccessJson {
 pub struct AbandonedJson {
     /// The id that the cluster would have had.
     pub cluster: String,
-    /// Names of its other members. Each of them may still have a promise.
+    /// Names of the other members of the bootstrap. Each may still be bound by its promise to take
+    /// part.
     pub others: Vec<String>,
     /// Whether the agent restarts to delete the raft data of that cluster.
     pub wipes_raft: bool,

@@ -7,7 +7,8 @@ use super::door::Origin;
 use super::reply::Refusal;
 use crate::config::HttpConfig;
 
-/// The rules, prepared for checking requests.
+/// The operator's blocked paths, networks that may write, and extra headers, prepared for checking
+/// requests.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) config: HttpConfig,

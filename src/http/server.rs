@@ -1,8 +1,9 @@
 //! Accepts connections and serves the API on them until it is told to stop.
 //!
-//! Limited are: connections in all and per client address, the size of a request's headers and the
-//! time to send them, the size and time of a body (in `ask`), and the time that a stop may take.
-//! Only HTTP/1 is supported, because an idle HTTP/2 connection would have no time limit.
+//! The server limits the number of connections, in total and per client address, the size of a
+//! request's headers and the time to send them, the size and time of a body (in `ask`), and the
+//! time that a stop may take. Only HTTP/1 is supported, because an idle HTTP/2 connection would
+//! have no time limit.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -23,9 +23,9 @@ pub struct MemberJson {
     pub addr: String,
     /// The port for gossip.
     pub port: u16,
-    /// What it announces about itself, as the tags that Consul's agents have.
+    /// What the member announces about itself, as the tags that Consul's agents have.
     pub tags: BTreeMap<String, String>,
-    /// 0 none, 1 alive, 2 leaving, 3 left, 4 failed.
+    /// The member's status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed.
     pub status: u8,
     /// Oldest gossip protocol, in Consul's counting.
     pub protocol_min: u8,
@@ -114,7 +114,7 @@ pub struct SelfJson {
 pub struct SelfConfigJson {
     /// The datacenter.
     pub datacenter: String,
-    /// The same, because each datacenter is a cluster of its own.
+    /// Equal to `datacenter`, because each datacenter is a cluster of its own.
     pub primary_datacenter: String,
     /// Name of the node.
     pub node_name: String,
@@ -123,7 +123,7 @@ pub struct SelfConfigJson {
     pub node_id: String,
     /// The revision of the source code. Always empty.
     pub revision: String,
-    /// Server or client.
+    /// Whether the agent is a server.
     pub server: bool,
     /// The version of Consul's API that is implemented. Nomad and other programs check it.
     pub version: String,
@@ -234,7 +234,7 @@ impl From<NodeEntry> for NodeJson {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct KvJson {
-    /// How often it was locked.
+    /// How often the key was locked.
     pub lock_index: u64,
     /// The key.
     pub key: String,

@@ -13,8 +13,8 @@ use flate2::write::GzEncoder;
 /// packet anyway.
 const BYTES_MIN: u64 = 1_400;
 
-/// Longer answers are compressed on a separate thread. An estimate: this much takes about a
-/// millisecond.
+/// Answers longer than this are compressed on a separate thread. Compressing this many bytes takes
+/// an estimated millisecond.
 const BYTES_AT_ONCE: usize = 64 << 10;
 
 /// Whether a client accepts gzip.

@@ -13,7 +13,7 @@ use crate::why::{Founding, Gap, Listing, Refused, Report, ServerWord, Source};
 pub struct WhyJson {
     /// The reason code.
     pub code: String,
-    /// One line with names and numbers.
+    /// The reason on one line, with names and numbers.
     pub line: String,
     /// The meaning of the code, in one sentence.
     pub meaning: String,
@@ -23,17 +23,17 @@ pub struct WhyJson {
     pub missing: Vec<String>,
     /// Since when the code has applied (RFC 3339, UTC).
     pub since: String,
-    /// For how many seconds it has applied.
+    /// For how many seconds the code has applied.
     pub since_seconds: f64,
-    /// Whether its main loop runs.
+    /// Whether the agent's main loop runs.
     pub live: bool,
-    /// Whether it serves requests.
+    /// Whether the agent serves requests.
     pub ready: bool,
-    /// Whether it is in a cluster.
+    /// Whether the agent is in a cluster.
     pub formed: bool,
     /// The state of each join source.
     pub sources: Vec<SourceJson>,
-    /// The bootstrap that it waits for; null on a client, and once there is a cluster.
+    /// The bootstrap that the agent waits for; null on a client, and once there is a cluster.
     #[serde(default)]
     pub founding: Option<FoundingJson>,
 }
@@ -42,11 +42,11 @@ pub struct WhyJson {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundingJson {
-    /// The number of servers that it needs; null if `bootstrap_expect` is not set.
+    /// The number of servers that the bootstrap needs; null if `bootstrap_expect` is not set.
     pub expect: Option<u32>,
     /// Names of the servers that are ready, including this one.
     pub here: Vec<String>,
-    /// Servers, addresses and sources that have to answer before it can continue.
+    /// Servers, addresses and sources that have to answer before the bootstrap can continue.
     pub silent: Vec<String>,
     /// The server that proposes the cluster, or will do so; null if there is none.
     pub proposer: Option<String>,
@@ -85,9 +85,9 @@ pub struct SourceJson {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundJson {
-    /// How many addresses it listed, this agent's own among them.
+    /// How many addresses the source listed, this agent's own among them.
     pub count: usize,
-    /// It was read to its end.
+    /// Whether the source was read completely.
     pub complete: bool,
     /// Parts that could not be read, at most 8.
     pub gaps: Vec<GapJson>,
@@ -132,13 +132,13 @@ pub struct ServerWhyJson {
     pub id: String,
     /// The address of its server port.
     pub address: String,
-    /// The reason code; empty if it did not answer.
+    /// The reason code; empty if the server did not answer.
     pub code: String,
-    /// One line with names and numbers; empty if it did not answer.
+    /// The reason on one line, with names and numbers; empty if the server did not answer.
     pub line: String,
     /// The names, addresses or sources that are missing or cause the problem.
     pub missing: Vec<String>,
-    /// Why it did not answer; empty if it did.
+    /// Why the server did not answer; empty if it did.
     pub error: String,
 }
 

@@ -7,7 +7,7 @@ use super::table::{Moment, Table};
 use crate::definition::Probe;
 use crate::types::Health;
 
-/// What was due.
+/// The checks and services whose deadlines have passed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Rung {
     /// TTL checks that no client renewed in time.

@@ -16,7 +16,8 @@ const SERVER_SERVICE: &str = "consul";
 
 /// The most services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;
-/// The most checks in one command. An estimate: with 4 KiB of output each, that is 1 MiB.
+/// The most checks in one command. At an estimated 4 KiB of output per check, a command takes 1
+/// MiB.
 const CHECKS_MAX: usize = 256;
 
 /// A row that a command writes or removes, with the number of its latest change.
@@ -110,7 +111,7 @@ impl Table {
             let owner = self.services.get(service);
             let waits = owner.is_some_and(|owner| !owner.stamp.is_synced());
             if waits && !groups.contains_key(service) {
-                // Its service is in a later command and must be written first.
+                // The check's service is in a later command and must be written first.
                 continue;
             }
             let group = groups.entry(service);
@@ -178,7 +179,7 @@ impl Table {
         self.compare_checks(found);
     }
 
-    /// The catalogue has nothing about this node.
+    /// Records that the catalogue has no entry for this node.
     fn forget(&mut self) {
         self.node_stamp.synced = 0;
         for row in self.services.values_mut() {

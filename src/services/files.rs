@@ -15,7 +15,7 @@ pub(super) const CHECKS: &str = "checks";
 /// Directory of the latest states of TTL checks.
 pub(super) const STATES: &str = "checks/state";
 
-/// Names and contents.
+/// The names and contents of files.
 type Files = Vec<(String, Vec<u8>)>;
 
 /// The data directory, as far as this module needs it.

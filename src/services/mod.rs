@@ -85,13 +85,13 @@ impl fmt::Debug for Services {
 /// Numbers of services and checks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Services.
+    /// The number of services.
     pub services: usize,
-    /// Checks of all types.
+    /// The number of checks of all types.
     pub checks: usize,
-    /// TTL checks.
+    /// The number of TTL checks.
     pub ttls: usize,
-    /// Checks that run programs.
+    /// The number of checks that run programs.
     pub scripts: usize,
 }
 
@@ -113,7 +113,7 @@ impl Services {
         }))
     }
 
-    /// Sets the rules and the certificates for later runs of checks.
+    /// Replaces the agent-wide check settings and the certificates, for later runs of checks.
     pub fn configure(&self, rules: Rules, tls: Caller) {
         lock(&self.0.table).rules = rules;
         self.0.connector.store(Arc::new(run::Connector::new(tls)));

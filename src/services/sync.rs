@@ -17,7 +17,7 @@ use super::difference::{Batch, Mark};
 use super::table::Table;
 use crate::state::{Applied, Command, NodeInfo, NodeItems};
 
-/// Time between two comparisons with the catalogue; up to the same time again is added at random.
+/// Time between two comparisons with the catalogue; a random delay of up to this length is added.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
 /// In clusters with more agents than this, the time between two comparisons grows, as in Consul.
@@ -66,7 +66,7 @@ pub trait Catalogue: Send + Sync + 'static {
 pub(super) struct Progress {
     /// The latest request that was completed, successfully or not.
     pub(super) met: u64,
-    /// Its result.
+    /// The result of the latest completed request.
     pub(super) outcome: Result<(), String>,
 }
 
@@ -142,7 +142,8 @@ impl Services {
             let outcome = self.round(catalogue, &mut memory).await;
             Self::tell(&outcome, &mut memory);
             if outcome.is_err() {
-                // Whoever came meanwhile would only wait as long again.
+                // Requests that arrived during the failed round fail too; otherwise they would only
+                // wait through another such round.
                 let wish = *wishes.borrow_and_update();
                 self.meet(wish, outcome);
                 sleep(RETRY_AFTER).await;
@@ -238,8 +239,8 @@ impl Services {
             if let Applied::Refused(why) = applied {
                 if is_careful {
                     refused = Some(format!("{}: {why}", named(&batch)));
-                    // Treat it as written until the next comparison, so that the others get
-                    // written.
+                    // Treat the refused batch as written until the next comparison, so that the
+                    // other batches get written.
                     self.change(|table, _| table.confirm(&batch.marks));
                 }
                 is_careful = true;
@@ -252,7 +253,8 @@ impl Services {
     }
 }
 
-/// No wish waits for a task that is gone.
+/// Marks the synchronisation as idle when dropped, so that no caller waits for a task that has
+/// ended.
 struct IdleAfter<'a>(&'a Services);
 
 impl Drop for IdleAfter<'_> {

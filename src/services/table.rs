@@ -76,7 +76,7 @@ pub(super) struct CheckRow {
     /// The number of the definition. A result from an earlier definition is ignored.
     pub(super) run: u64,
     pub(super) counter: Counter,
-    /// It was restored at start, and has had no result since.
+    /// Whether the check was restored at start, and has had no result since.
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,
@@ -95,9 +95,11 @@ pub(super) struct Table {
     pub(super) checks: BTreeMap<String, CheckRow>,
     /// Services that the catalogue may still have and that must be deregistered.
     pub(super) gone_services: BTreeSet<String>,
-    /// The same for checks, each with the id of its service.
+    /// Checks that the catalogue may still have and that must be deregistered, each with the id of
+    /// its service.
     pub(super) gone_checks: BTreeMap<String, String>,
-    /// The time of the next action that no event triggers, or earlier.
+    /// When to wake up for the next timed action, such as a TTL expiry. It may be earlier than
+    /// needed.
     pub(super) alarm: Option<Instant>,
     /// Changes when checks are added or removed.
     pub(super) plan: u64,
@@ -310,7 +312,7 @@ impl Table {
 }
 
 impl CheckRow {
-    /// When its service is deregistered, if the check stays critical.
+    /// When the check's service is deregistered, if the check stays critical.
     pub(super) fn reaped_at(&self) -> Option<Instant> {
         let after = self.definition.as_ref()?.deregister_after;
         let is_bound = !after.is_zero() && !self.check.service_id.is_empty();

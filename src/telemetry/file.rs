@@ -24,7 +24,7 @@ pub struct Rotation {
 }
 
 impl Default for Rotation {
-    /// Consul's: a file a day, and all are kept.
+    /// Consul's default: one file per day, and all files are kept.
     fn default() -> Self {
         Self {
             max_bytes: 0,
@@ -45,7 +45,7 @@ pub(super) struct LogFile {
 }
 
 impl LogFile {
-    /// Opens a file, or makes it; the folder has to be there.
+    /// Opens or creates a log file. Its folder must exist.
     pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
         let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir();
         let path = if is_folder {
@@ -68,7 +68,7 @@ impl LogFile {
         Ok(opened)
     }
 
-    /// Writes a line, into a new file if it is time for one.
+    /// Writes a line, and rotates the file first if that is due.
     pub(super) fn write_line(&mut self, line: &[u8]) -> io::Result<()> {
         let age = self.since.elapsed().unwrap_or_default();
         let is_full = self.rotation.max_bytes > 0 && self.bytes >= self.rotation.max_bytes;

@@ -1,4 +1,4 @@
-//! From `tracing`'s events and spans to lines.
+//! Converts `tracing` events and spans to log lines.
 
 use std::fmt;
 use std::io::Write;

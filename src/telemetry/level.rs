@@ -5,14 +5,14 @@ use std::str::FromStr;
 
 use tracing_subscriber::filter::LevelFilter;
 
-/// How much is logged: this level and those above it. Larger means less.
+/// How much is logged: this level and those above it. A higher level logs less.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Level {
-    /// Per packet.
+    /// One line per packet.
     Trace,
     /// One line per decision.
     Debug,
-    /// What the operator asked for happened. The default, as in Consul.
+    /// Normal events, such as the completion of an operator's request. The default, as in Consul.
     #[default]
     Info,
     /// A problem that may resolve itself.

@@ -55,7 +55,7 @@ use tracing_subscriber::{Layer, Registry, reload};
 
 use layer::Lines;
 
-/// The log is set up already; by this function, or by the program that embeds the agent.
+/// Logging was already set up, by an earlier call or by the program that embeds the agent.
 #[derive(Debug, thiserror::Error)]
 #[error("set up the log: the process has one already")]
 pub struct LogError {
@@ -74,7 +74,7 @@ impl Dial {
     }
 }
 
-/// Sends the log of this process to standard output from here on. Without colour, always.
+/// Sends the log of this process to standard output from here on. The output is never coloured.
 ///
 /// # Errors
 ///

@@ -24,7 +24,7 @@ const QUEUE: usize = 512;
 /// The most readers. Chosen: every line is formatted once for each of them.
 const READERS_MAX: usize = 32;
 
-/// The log belongs to the process, and so do its readers.
+/// The readers of the log. They are global, because the process has only one log.
 static READERS: Mutex<Vec<Reader>> = Mutex::new(Vec::new());
 /// Sets which events reach the readers. It is locked before `READERS`, and never while logging.
 static FILTER: OnceLock<Mutex<SetFilter>> = OnceLock::new();

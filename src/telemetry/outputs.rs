@@ -51,7 +51,7 @@ impl Outputs {
     }
 }
 
-/// Writes one line everywhere.
+/// Writes one line to every output.
 #[derive(Debug)]
 pub struct LineWriter<'a> {
     outputs: &'a Outputs,

@@ -77,7 +77,7 @@ pub(crate) struct Values {
     interval: u64,
     current: Summary,
     previous: Summary,
-    /// A ring, in which `total_count` is the next place.
+    /// A ring buffer of the latest values; `total_count` determines the next slot.
     latest: [f64; LATEST],
 }
 
@@ -155,7 +155,8 @@ impl Values {
         (now.min, now.max) = (now.min.min(value), now.max.max(value));
     }
 
-    /// The last complete interval, or the first while it lasts; `None` if it has no values.
+    /// The summary of the last complete interval, or of the first interval while that is still
+    /// running; `None` if it has no values.
     pub(crate) fn last_interval(&self) -> Option<Summary> {
         let summary = match self.interval {
             0 => self.current,

@@ -9,7 +9,7 @@ use std::process;
 
 use super::Level;
 
-/// Where the daemon listens, by system.
+/// The socket paths of the syslog daemon on different operating systems.
 const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
 
 /// Names of facilities with their numbers (RFC 3164, section 4.1.1).
@@ -72,7 +72,7 @@ impl Facility {
 #[derive(Debug)]
 pub(super) struct Syslog {
     facility: Facility,
-    /// What lines are filed under: the name of the program.
+    /// The syslog tag, which is the name of the program.
     tag: String,
     /// Where the daemon may listen.
     paths: Vec<PathBuf>,

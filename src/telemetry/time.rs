@@ -1,4 +1,4 @@
-//! A time stamp in UTC, from the clock's count of days.
+//! Formats timestamps in UTC, computing the date from the days since 1970.
 
 use std::fmt::{self, Write};
 use std::time::{Duration, SystemTime};
@@ -9,9 +9,9 @@ const DAY: u64 = 86_400;
 /// The number of fractional digits of the seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precision {
-    /// Three, as in a text line.
+    /// Three digits, as in a text line.
     Millis,
-    /// Six, as in a JSON line.
+    /// Six digits, as in a JSON line.
     Micros,
 }
 
@@ -60,13 +60,13 @@ pub fn rfc3339(since_ms: u64) -> String {
 /// from March, so that the leap day is the last day of a year, and in eras of 400 years, which
 /// all have 146,097 days.
 const fn date(days: u64) -> (u64, u64, u64) {
-    // 0000-03-01 to 1970-01-01.
+    // Add the days from 0000-03-01 to 1970-01-01.
     let days = days.saturating_add(719_468);
     let (era, day_of_era) = (days / 146_097, days % 146_097);
     let leap_days = day_of_era / 1_460 + day_of_era / 146_096 - day_of_era / 36_524;
     let year_of_era = (day_of_era - leap_days) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    // Months from March have 153 days per five.
+    // Counted from March, every five months have 153 days.
     let month_from_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
     let (month, carry) = if month_from_march < 10 {

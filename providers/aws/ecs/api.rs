@@ -55,7 +55,7 @@ impl<'a> Api<'a> {
         Ok(Self { part, url })
     }
 
-    /// The same API with a fraction of the remaining time.
+    /// A copy of this client that gets only a fraction of the remaining time.
     pub(super) fn share(&self, of: u32) -> Self {
         let door = &self.part.door;
         let mut share = self.clone();

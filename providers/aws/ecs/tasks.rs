@@ -19,7 +19,7 @@ pub(super) const OPERATION: &str = "DescribeTasks";
 /// The desired status of tasks that are returned.
 pub(super) const RUNNING: &str = "RUNNING";
 
-/// Earlier states, in which a task may have no address yet.
+/// The states before `RUNNING`, in which a task may have no address yet.
 const BEGINNING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
 
 /// Why a running task without an address is left out.

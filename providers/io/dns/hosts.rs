@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-/// Its path.
+/// The path of the hosts file.
 const PATH: &str = "/etc/hosts";
 
 /// Reads the hosts file of the system. If it cannot be read, it counts as empty, as in the C

@@ -1,7 +1,7 @@
 //! The known addresses of a name, and what could not be found out.
 //!
-//! Pure. If the query for one address family fails, the addresses of the other are still used, and
-//! the error is kept.
+//! This module does no I/O. If the query for one address family fails, the addresses of the other
+//! are still used, and the error is kept.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -117,7 +117,7 @@ async fn of_servers(
 /// The servers in order, starting with the first one, or with a random one if `rotate` is set.
 fn in_turn(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
     let count = u64::try_from(settings.servers.len().max(1)).unwrap_or(1);
-    // The standard library seeds this randomly, and changes the seed each time.
+    // The standard library seeds `RandomState` randomly, and changes the seed each time.
     let chance = || RandomState::new().hash_one(0_u8) % count;
     let first = if settings.options.rotate { chance() } else { 0 };
     let first = usize::try_from(first).unwrap_or_default();

@@ -61,7 +61,7 @@ impl Settings {
     }
 
     fn of_config(mut config: Config) -> Self {
-        // The limits of the manual page.
+        // Apply the limits that resolv.conf(5) documents.
         config.ndots = config.ndots.min(15);
         config.attempts = config.attempts.clamp(1, 5);
         config.timeout = config.timeout.clamp(1, 30);

@@ -61,7 +61,7 @@ async fn answers(
     }
 }
 
-/// The answers on a machine with this hosts file.
+/// Answers the queries on a machine with the given hosts file.
 pub(super) async fn of_machine(
     file: &str,
     host: &str,
@@ -89,7 +89,7 @@ fn own(file: &str, host: &str) -> Vec<IpAddr> {
     let ips = hosts::addresses(file, host);
     let last = host.trim_end_matches('.').rsplit('.').next();
     if ips.is_empty() && last.is_some_and(|label| label.eq_ignore_ascii_case("localhost")) {
-        // Even if the file does not have it (RFC 6761, section 6.3).
+        // `localhost` is loopback even if the hosts file lacks it (RFC 6761, section 6.3).
         return vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
     }
     ips

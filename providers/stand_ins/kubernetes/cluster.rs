@@ -17,7 +17,7 @@ const TOKENS: &str = "all-token,all,1,system:masters\nlist-token,list,2\nno-toke
 
 /// The API server, and a client with all permissions.
 pub(super) struct Cluster {
-    /// They are stopped in this order, and before their folder is removed.
+    /// The programs are stopped in this order, and before their folder is removed.
     _programs: [Program; 2],
     pub(super) place: Place,
     pub(super) at: SocketAddrV4,

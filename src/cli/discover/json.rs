@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::lookups::{Ended, Lookups, Outcome};
 use super::{Count, World, explain};
 
-/// Waits for all strings and prints the object. Errors are part of it, and are also printed for
+/// Waits for all lookups and prints the object. Errors are part of it, and are also printed for
 /// people.
 pub(super) async fn print(lookups: Lookups<'_>, is_explained: bool, world: &mut World) -> Count {
     let mut all = Vec::new();

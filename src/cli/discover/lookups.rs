@@ -1,5 +1,5 @@
-//! Looks up several strings at the same time, so that one that hangs or fails does not delay the
-//! others.
+//! Looks up several `provider=...` strings at the same time, so that one that hangs or fails does
+//! not delay the others.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -12,10 +12,10 @@ use quorate_providers::{
 
 use super::{Count, World, chain, explain, refusal};
 
-/// The result for one string.
+/// The result for one `provider=...` string.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// The string is invalid.
+    /// The `provider=...` string is invalid.
     Refused(QueryError),
     /// The lookup failed.
     Failed(ResolveError),
@@ -23,12 +23,12 @@ pub(super) enum Outcome {
     Answered(Answer),
 }
 
-/// A result with its string.
+/// The result of a lookup, with the `provider=...` string that was looked up.
 #[derive(Debug)]
 pub(super) struct Ended<'a> {
-    /// The number of the string, from 0.
+    /// The position of the `provider=...` string on the command line, from 0.
     pub(super) index: usize,
-    /// The given string.
+    /// The `provider=...` string as given.
     pub(super) text: &'a str,
     pub(super) outcome: Outcome,
     pub(super) notes: Notes,
@@ -44,7 +44,7 @@ impl Ended<'_> {
     }
 }
 
-/// The strings, and how to resolve them.
+/// The `provider=...` strings, and how to resolve them.
 #[derive(Debug)]
 pub(super) struct Lookups<'a> {
     texts: &'a [String],
@@ -57,7 +57,8 @@ impl<'a> Lookups<'a> {
         Self { texts, io, limits }
     }
 
-    /// Whether there are several strings, so that each message has to name its string.
+    /// Whether there are several `provider=...` strings, so that each message has to name its
+    /// string.
     pub(super) const fn are_several(&self) -> bool {
         self.texts.len() > 1
     }
@@ -124,7 +125,7 @@ impl<'a> Lookups<'a> {
         }
     }
 
-    /// Adds the string's number to a line, if there are several strings.
+    /// Adds the number of the `provider=...` string to a line, if several were given.
     fn named(&self, ended: &Ended<'_>, line: String) -> String {
         if self.are_several() {
             format!("string {}: {line}", ended.index + 1)

@@ -102,14 +102,14 @@ struct Shape {
     quiet: bool,
 }
 
-/// Numbers for the exit code.
+/// The counts that decide the exit code.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct Count {
-    /// Addresses without duplicates.
+    /// How many distinct addresses were found.
     found: usize,
-    /// Strings with an answer, complete or not.
+    /// How many lookups returned an answer, complete or not.
     answered: usize,
-    /// Strings without an answer, and gaps in answers.
+    /// How many `provider=...` strings got no answer, plus the number of gaps in the answers.
     missing: usize,
 }
 
@@ -178,7 +178,8 @@ impl Discover {
         })
     }
 
-    /// As in Go, options end at the first string. A later one would become a part of that string.
+    /// As in Go, options end at the first `provider=...` string. A later option would become part
+    /// of that string, so it is refused.
     fn refuse_late_options(&self) -> Result<(), Failure> {
         match self.words.iter().skip(1).find(|word| word.starts_with('-')) {
             Some(word) => {
@@ -190,7 +191,8 @@ impl Discover {
         }
     }
 
-    /// These options do not exist in go-discover, so nobody expects them to work here.
+    /// Refuses options that `discover addrs` does not support. go-discover lacks them too, so
+    /// nobody expects them to work.
     fn refuse_beside_addrs(&self) -> Result<(), Failure> {
         let beside = [
             (self.offline.parse, "-parse"),
@@ -209,7 +211,7 @@ impl Discover {
     }
 }
 
-/// The error for an invalid string, with a picture of the mistake below it.
+/// The error for an invalid `provider=...` string, with a picture of the mistake below it.
 fn refusal(text: &str, error: &QueryError) -> String {
     let words = chain("Error in the string", error);
     let Some(picture) = quorate_providers::picture(text, error) else {

@@ -1,11 +1,11 @@
-//! Prints how strings are parsed, and whether they are valid, without a lookup.
+//! Prints how `provider=...` strings are parsed, and whether they are valid, without a lookup.
 
 use quorate_providers::{Query, QueryError, read_pairs, redact_value};
 use serde_json::{Map, Value};
 
 use super::{DONE, FAILED, World, refusal};
 
-/// Prints the pairs of each string as a JSON object, or where its syntax is wrong.
+/// Prints the pairs of each `provider=...` string as a JSON object, or where its syntax is wrong.
 pub(super) fn parse(texts: &[String], show_secrets: bool, world: &mut World) -> u8 {
     let mut code = DONE;
     for text in texts {
@@ -39,7 +39,7 @@ fn object(pairs: Vec<(String, String)>, show_secrets: bool) -> Map<String, Value
     pairs.into_iter().map(shown).collect()
 }
 
-/// Prints each valid string as it was parsed, and the errors of the others.
+/// Prints each valid `provider=...` string as it was parsed, and the errors of the others.
 pub(super) fn check(texts: &[String], world: &mut World) -> u8 {
     let mut code = DONE;
     for text in texts {

@@ -1,13 +1,13 @@
-//! Finds the strings in the words of a command line.
+//! Finds the `provider=...` strings in the words of a command line.
 //!
-//! Pure. If a string was not quoted, the shell has split it into words, which are joined again. If
-//! there are several providers, each word with a `provider=` begins a new string, and the following
-//! words belong to it. If a word is one pair whose quotes the shell has removed, its value keeps
-//! its spaces and equals signs.
+//! This module does no I/O. If a string was not quoted, the shell has split it into words, which
+//! are joined again. If there are several providers, each word with a `provider=` begins a new
+//! string, and the following words belong to it. If a word is one pair whose quotes the shell has
+//! removed, its value keeps its spaces and equals signs.
 
 use quorate_providers::read_pairs;
 
-/// The strings in their order; at least one if there is a word.
+/// The `provider=...` strings in their order; at least one if there is a word.
 pub(super) fn of_words(words: &[String]) -> Vec<String> {
     let starts = words.iter().filter(|word| names_provider(word)).count();
     let mut strings: Vec<Vec<&str>> = Vec::new();
@@ -33,7 +33,7 @@ fn joined(words: &[&str]) -> String {
     }
 }
 
-/// Whether a word begins a string.
+/// Whether a word begins a `provider=...` string.
 fn names_provider(word: &str) -> bool {
     match read_pairs(word) {
         Ok(pairs) => pairs.iter().any(|(key, _)| key == "provider"),
@@ -41,7 +41,8 @@ fn names_provider(word: &str) -> bool {
     }
 }
 
-/// A part of a string. If the shell has removed the quotes of its value, they are added again.
+/// Converts a word to a part of a `provider=...` string. If the shell has removed the quotes of its
+/// value, they are added again.
 fn piece(word: &str) -> String {
     if read_pairs(word).is_ok() {
         return word.to_owned();

@@ -21,7 +21,7 @@ struct Entry {
     key: String,
     #[serde(default)]
     flags: u64,
-    /// In base64.
+    /// The value, in base64.
     #[serde(default)]
     value: String,
 }

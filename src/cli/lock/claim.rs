@@ -57,7 +57,7 @@ struct Seen {
     index: u64,
     /// The modify index of `.lock`; 0 if it does not exist.
     version: u64,
-    /// The sessions that hold it and are alive.
+    /// The live sessions that hold the lock or semaphore.
     holders: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ struct Seen {
 pub(super) struct Claim {
     client: Client,
     server: ServerOptions,
-    /// Empty, or with a slash at its end.
+    /// The key prefix: empty, or ending with a slash.
     prefix: String,
     limit: usize,
     session: String,
@@ -131,7 +131,7 @@ impl Claim {
                 } else if self.try_acquire().await? {
                     return Ok(());
                 } else if let Ok(changed) = timeout(RETRY, self.read(seen.index)).await {
-                    // The time limit is for a lock delay, whose end changes no key.
+                    // The wait has a time limit because the end of a lock delay changes no key.
                     seen = changed?;
                 }
             }

@@ -47,7 +47,7 @@ impl Save {
             Ok(()) = tokio::signal::ctrl_c() => Err(io::ErrorKind::Interrupted.into()),
         };
         let index = saved.map_err(|error| {
-            // It may not have been created.
+            // Ignore errors: the temporary file may not have been created.
             drop(fs::remove_file(&unverified));
             Failure::new(format!(
                 "Error saving snapshot: {}: {error}",
@@ -65,7 +65,7 @@ impl Save {
         if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
             return Err(io::Error::other("not a regular file"));
         }
-        // Values may be secrets.
+        // The values in a snapshot may be secrets.
         let mut options = File::options();
         let mut file = options
             .write(true)

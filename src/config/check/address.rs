@@ -274,7 +274,7 @@ fn parse_api(text: &str) -> Result<Vec<ApiAddress>, String> {
     unique_words(text).map(parse).collect()
 }
 
-/// The IP addresses among them.
+/// The IP addresses among the API's addresses, without the unix sockets.
 fn ips(addrs: &[ApiAddress]) -> Vec<IpAddr> {
     let ip = |addr: &ApiAddress| match addr {
         ApiAddress::Ip(addr) => Some(*addr),

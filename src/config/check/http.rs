@@ -41,7 +41,7 @@ impl Checker<'_> {
         }
     }
 
-    /// An empty text would block every path.
+    /// Reads the blocked path prefixes. An empty prefix would block every path.
     fn blocked(&mut self) -> Vec<String> {
         const KEY: &str = "http_config.block_endpoints";
         let mut paths = Vec::new();

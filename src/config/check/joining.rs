@@ -10,8 +10,8 @@ use crate::types::Address;
 /// An entry with this text is a query to a provider, and not an address.
 const QUERY_MARK: &str = "provider=";
 
-/// The most keys in `encrypt_accept`. Chosen: changing the key takes one. More mean that old keys
-/// were never removed, and each key costs another attempt to decrypt a datagram.
+/// The most keys in `encrypt_accept`. Chosen: a key rotation needs only one. Many more mean that
+/// old keys were never removed, and each key costs another attempt to decrypt a datagram.
 const ACCEPTED_MAX: usize = 8;
 
 /// The lowest `reconnect_timeout`, as Consul documents it.

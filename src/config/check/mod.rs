@@ -28,7 +28,7 @@ pub(super) use value::plain_text;
 pub(super) struct Checker<'a> {
     /// The merged values, with their places.
     pub(super) merged: &'a Merged,
-    /// The machine for which the configuration is.
+    /// The machine on which the configuration will be used.
     pub(super) machine: &'a Machine,
     /// Checks `provider=...` strings.
     pub(super) check_query: QueryCheck,

@@ -63,7 +63,8 @@ impl Checker<'_> {
                 Ok((checks, _))
                     if !runs_scripts && checks.iter().any(|it| it.probe.is_script()) =>
                 {
-                    // If a file is checked alone, the switch may be in another file.
+                    // If a file is checked alone, the setting that enables scripts may be in
+                    // another file.
                     if self.machine.is_any {
                         let name = shown
                             .get("name")

@@ -18,7 +18,7 @@ use crate::config::{mask, parse_duration, settings};
 /// The highest value of settings that count something. Chosen: it fits into 32 bits.
 pub(super) const COUNT_MAX: i64 = 0xffff_ffff;
 
-/// Types that can be read without a special rule.
+/// Types of settings that need no validation beyond the conversion.
 pub(super) trait Plain: Default {
     /// Converts a value. The table of settings has already ensured its shape.
     ///
@@ -86,7 +86,7 @@ impl Checker<'_> {
         pairs.cloned().unwrap_or_default()
     }
 
-    /// A setting without a special rule.
+    /// Reads a setting that needs no validation beyond the conversion.
     pub(super) fn get<T: Plain>(&mut self, key: &'static str) -> T {
         let Some(value) = self.find(key).cloned() else {
             return T::default();
@@ -112,7 +112,7 @@ impl Checker<'_> {
             .unwrap_or_default()
     }
 
-    /// A limit for which zero means none. As in Consul, so does a negative number.
+    /// Reads a limit. Zero means no limit, and so does a negative number, as in Consul.
     pub(super) fn limit<T: TryFrom<i64> + Default>(&mut self, key: &'static str) -> T {
         if self.find(key).and_then(Value::to_i128) < Some(0) {
             return T::default();

@@ -16,7 +16,7 @@ const NO_AUTO_CONFIG: &str = "servers distribute no settings";
 const NO_AUTO_ENCRYPT: &str = "servers issue no certificates: if they verify clients, give each \
                                client a cert_file and key_file, made by `quorate tls cert create`";
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     row("acl.enabled", Switch, Missing(NO_ACLS)).holds(&["false"]),
     row(

@@ -10,7 +10,7 @@ const fn row(key: &'static str, kind: super::Kind, verdict: super::Verdict) -> S
 
 const NO_MESH: &str = "there is no service mesh";
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     row("connect.enabled", Switch, Idle(NO_MESH)),
     row("connect.ca_provider", Text, Missing(NO_MESH))

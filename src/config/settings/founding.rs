@@ -6,7 +6,7 @@ use super::setting::Group::Founding;
 use super::setting::{Kind, Setting};
 use crate::config::Mode;
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "server",

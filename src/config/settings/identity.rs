@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::setting::Group::Identity;
 use super::setting::{Kind, Setting};
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "node_name",

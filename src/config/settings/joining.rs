@@ -7,7 +7,7 @@ use super::setting::{Kind, Setting};
 use super::shown;
 use crate::config::mask;
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "retry_join",

@@ -6,7 +6,7 @@ use super::setting::Group::Leaving;
 use super::setting::{Kind, Setting};
 use super::shown;
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "performance.leave_drain_time",

@@ -17,7 +17,7 @@ fn names(definitions: &[Value]) -> Value {
     definitions.iter().map(name).collect()
 }
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "services",

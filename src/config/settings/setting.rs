@@ -50,13 +50,13 @@ impl Kind {
 /// What happens to a setting of Consul here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It works.
+    /// The setting works.
     Works,
-    /// It is accepted, and has no effect for a harmless reason, which the text says.
+    /// The setting is accepted, and has no effect for a harmless reason, which the text says.
     Idle(&'static str),
-    /// It is accepted with a warning. The text says what is missing.
+    /// The setting is accepted with a warning. The text says what is missing.
     Missing(&'static str),
-    /// It keeps the agent from starting. The text says why, and what to do instead.
+    /// The setting keeps the agent from starting. The text says why, and what to do instead.
     Refused(&'static str),
 }
 
@@ -132,15 +132,15 @@ pub struct Setting {
     pub is_reloaded: bool,
     /// Its documentation in one or more sentences; empty for settings without effect.
     pub doc: &'static str,
-    /// What happens to it.
+    /// Whether the setting works, is ignored, causes a warning, or is refused.
     pub verdict: Verdict,
     /// Old names at the top level of a file, which are accepted with a warning.
     pub former: &'static [&'static str],
     /// Values that cause no warning or error, because they describe what this program does anyway.
     pub holds: &'static [&'static str],
-    /// A boolean setting that disables this one when it is false.
+    /// The name of a boolean setting that, when false, disables this setting.
     pub master: Option<&'static str>,
-    /// Its value in a checked configuration, if it has one there.
+    /// Reads the setting's value from a checked configuration, if it is stored there.
     pub(in crate::config) show: Option<Show>,
 }
 

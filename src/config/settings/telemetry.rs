@@ -5,7 +5,7 @@ use serde_json::json;
 use super::setting::Group::Logging;
 use super::setting::{Kind, Setting};
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "telemetry.statsd_address",

@@ -6,7 +6,7 @@ use super::setting::Group::Trust;
 use super::setting::{Kind, Setting};
 use crate::tls::MinVersion;
 
-/// The settings.
+/// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "tls.defaults.ca_file",

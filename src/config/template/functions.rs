@@ -233,7 +233,7 @@ type Flag = (Option<Flags>, Option<fn(IpAddr) -> bool>);
 fn flag(word: &str) -> Option<Flag> {
     Some(match word {
         "up" => (Some(Flags::UP), None),
-        // As in go-sockaddr, this requires nothing.
+        // As in go-sockaddr, `down` sets no condition.
         "down" => (Some(Flags::default()), None),
         "broadcast" => (Some(Flags::BROADCAST), None),
         "point-to-point" => (Some(Flags::POINT_TO_POINT), None),
@@ -266,8 +266,8 @@ fn flag(word: &str) -> Option<Flag> {
     })
 }
 
-/// As in go-sockaddr: the interface must have all flags about interfaces, or its address one of the
-/// other properties.
+/// Whether an interface matches the flags. As in go-sockaddr, either the interface has all the
+/// interface flags, or its address has one of the address properties.
 fn has_flags(flags: &[Flag], one: &Interface) -> bool {
     let mut asked = flags.iter().filter_map(|(flags, _)| *flags).peekable();
     let of_interface = asked.peek().is_some() && asked.all(|asked| one.flags.has(asked));

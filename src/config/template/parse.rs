@@ -13,7 +13,7 @@ pub(super) enum Node {
     Text(String),
     /// The result of a pipeline.
     Show(Pipeline),
-    /// The inner parts, once for each interface.
+    /// A `range` loop, whose body is repeated for each interface.
     Each(Pipeline, Vec<Self>),
 }
 

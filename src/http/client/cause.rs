@@ -1,4 +1,4 @@
-//! Why a request failed, in Consul's and Go's words, for which users search.
+//! Why a request failed. The texts are Consul's and Go's, because users search for them.
 
 use std::error::Error;
 use std::io;

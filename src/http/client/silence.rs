@@ -20,8 +20,9 @@ pub(super) struct Patience {
 }
 
 impl Patience {
-    /// Chosen: an agent without a leader holds requests for 7 s, so it is usually checked only
-    /// once. If it then needs more than 4 s for a trivial answer, it is of no use.
+    /// The default limits. Chosen: an agent without a leader holds requests for 7 s, so it is
+    /// usually checked only once. If it then needs more than 4 s for a trivial answer, it is of no
+    /// use.
     pub(super) const USUAL: Self = Self {
         before_asking: Duration::from_secs(8),
         to_say_it_lives: Duration::from_secs(4),

@@ -37,21 +37,21 @@ const GROUPS_MAX: usize = 32;
 /// Why an expression is invalid, or does not fit the objects that it is applied to.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FilterError {
-    /// It is too long.
+    /// The expression is too long.
     #[error("an expression has at most {BYTES_MAX} bytes, this one has {0}")]
     Long(usize),
-    /// It is nested too deeply.
+    /// The expression is nested too deeply.
     #[error("parentheses and `not` are nested more than {DEPTH_MAX} deep")]
     Deep,
-    /// It has too many regular expressions.
+    /// The expression has too many regular expressions.
     #[error("`matches` stands {0} times, at most {PATTERNS_MAX} are taken")]
     Patterns(usize),
     /// A syntax error.
     #[error("expected {expected}, found {found}")]
     Unexpected {
-        /// What may stand there.
+        /// What the parser expected.
         expected: &'static str,
-        /// What stands there instead.
+        /// What the parser found instead.
         found: String,
     },
     /// A quoted text is not closed.
@@ -60,7 +60,7 @@ pub(super) enum FilterError {
     /// A regular expression is invalid.
     #[error("regular expression {pattern:?}: {why}")]
     Pattern {
-        /// As given.
+        /// The regular expression as given.
         pattern: String,
         /// What is wrong with it.
         why: String,
@@ -122,7 +122,7 @@ impl Filter {
     /// Parses an expression.
     ///
     /// # Errors
-    /// It is too long, nested too deeply, or invalid.
+    /// The expression is too long, nested too deeply, or invalid.
     pub(super) fn new(text: &str) -> Result<Self, FilterError> {
         if text.len() > BYTES_MAX {
             return Err(FilterError::Long(text.len()));

@@ -187,7 +187,7 @@ fn health(
     (word, ServiceHealthJson::new(word, service, shown))
 }
 
-/// The status code, with which a load balancer can decide.
+/// The status code for a health state, so that a load balancer can act on it.
 const fn status(word: Word) -> StatusCode {
     match word {
         Word::Health(Health::Passing) => StatusCode::OK,
@@ -196,7 +196,7 @@ const fn status(word: Word) -> StatusCode {
     }
 }
 
-/// Only the word if text is requested, otherwise all details.
+/// Replies with only the name of the state if plain text is requested, otherwise with all details.
 fn answer<T: serde::Serialize>(
     ask: &Ask,
     word: &str,

@@ -118,7 +118,7 @@ pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// The same for the instances that match `?filter`.
+/// The names and tags of services, from only those instances that match `?filter`.
 async fn filtered_services(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
     let read = ask
         .params
@@ -166,7 +166,8 @@ pub(in crate::http) struct Wanted {
 }
 
 impl Wanted {
-    /// Whether an instance has all tags, without regard to case, and its node all metadata.
+    /// Whether an instance has all wanted tags, ignoring case, and its node has all wanted
+    /// metadata.
     pub(in crate::http) fn takes(&self, instance: &Instance) -> bool {
         let own = &instance.service.service.tags;
         let has = |tag: &String| own.iter().any(|own| own.eq_ignore_ascii_case(tag));

@@ -25,7 +25,8 @@ struct SummaryJson {
     tags: Vec<String>,
     nodes: Vec<String>,
     instance_count: u64,
-    /// Instances by the worst of their checks. Consul counts checks here.
+    /// The number of instances in each state, judged by the worst of their checks. Consul counts
+    /// checks here.
     checks_passing: u64,
     checks_warning: u64,
     checks_critical: u64,

@@ -54,7 +54,8 @@ pub(in crate::http) fn serve(
     .boxed()
 }
 
-/// Returns `local-only`. `relay-factor` has no effect, because members answer over TCP.
+/// Checks the parameters and returns the value of `local-only`. `relay-factor` has no effect,
+/// because members answer over TCP.
 fn check_params(ask: &Ask) -> Result<bool, Refusal> {
     let relay = ask.params.filled("relay-factor").unwrap_or("0");
     if !matches!(relay.parse(), Ok(0..=5_u8)) {

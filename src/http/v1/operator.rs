@@ -64,7 +64,7 @@ pub(in crate::http) fn transfer_leader(
     .boxed()
 }
 
-/// Ends a bootstrap that this server has promised to and that cannot finish.
+/// Ends a bootstrap that this server has promised to take part in and that cannot finish.
 pub(in crate::http) fn abandon_founding(
     behind: Behind,
     ask: Ask,

@@ -14,7 +14,7 @@ use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
 
-/// The longest profile of processor time: the longest wait of a blocking query.
+/// The longest CPU profile, in seconds. It equals the longest wait of a blocking query.
 const SECONDS_MAX: u64 = 600;
 
 /// Names with their values. Readers add up the values of equal names.

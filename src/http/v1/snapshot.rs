@@ -20,10 +20,12 @@ use crate::http::node::Found;
 use crate::http::reply::{Refusal, Reply};
 use crate::state::{Answer, Command, RestoreStep};
 
-/// Bytes in one log entry: the default limit of a value, which delays no heartbeat.
+/// The bytes of a snapshot in one log entry. This equals the default size limit of a value, and is
+/// small enough not to delay heartbeats.
 const CHUNK_BYTES: usize = 512 * 1024;
 
-/// How long an upload may make no progress: the time that other bodies have in all.
+/// How long an upload may make no progress. This equals the total time limit for other request
+/// bodies.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
@@ -52,10 +54,11 @@ async fn save(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
 }
 
 async fn restore(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
-    // An archive is held in memory, so there is one at a time.
+    // An archive is held in memory, so only one restore runs at a time.
     let turn = Arc::clone(&behind.restoring).lock_owned().await;
     let packed = receive(ask.into_body()).await?;
-    // In a task, so that a client that disconnects leaves no partial upload on the servers.
+    // Restore in a separate task, so that a client that disconnects leaves no partial upload on the
+    // servers.
     let restoring = tokio::spawn(async move {
         let _turn = turn;
         let archive = verify(packed).await;

@@ -29,7 +29,8 @@ pub(in crate::http) fn serve(
         let params = ask.params.clone();
         let datacenter = behind.own.datacenter.clone();
         let config = &behind.rules.config;
-        // As in Consul: if a single value may be longer, so may a transaction.
+        // As in Consul, raising the size limit of a single value also raises the limit of a
+        // transaction.
         let bound = Bound {
             max: config.max_txn_bytes.max(config.max_value_bytes),
             setting: "txn_max_req_len",
@@ -130,7 +131,7 @@ fn operation(op: Value, datacenter: &str) -> Result<TxnOp, Refusal> {
         let service = if matches!(verb, TxnVerb::Set | TxnVerb::Cas) {
             service_of(body)?
         } else {
-            // The id is enough to read or delete it.
+            // The id is enough to read or delete a service.
             Service {
                 id: body.text("ID")?,
                 ..Service::default()

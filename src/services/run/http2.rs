@@ -23,7 +23,7 @@ const GOAWAY: u8 = 7;
 
 /// Flag of `DATA` and `HEADERS`: the last frame of the stream.
 const END_STREAM: u8 = 0x1;
-/// Flag of `SETTINGS` and `PING`: this is the answer to one.
+/// Flag of `SETTINGS` and `PING`: the frame acknowledges one of the same type.
 const ACK: u8 = 0x1;
 /// Flag of `HEADERS`: no further header frames follow.
 const END_HEADERS: u8 = 0x4;

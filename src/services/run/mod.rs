@@ -41,11 +41,11 @@ const SCRIPT_WITHIN: Duration = Duration::from_secs(30);
 /// passing.
 const DATAGRAM_WITHIN: Duration = Duration::from_secs(1);
 
-/// The most connections that checks have open at the same time. An estimate: more than an agent has
-/// checks, and far fewer than its file descriptors.
+/// The most connections that checks have open at the same time. The value is an estimate: above an
+/// agent's number of checks, and far below its file descriptor limit.
 const SOCKETS_MAX: usize = 256;
-/// The most programs that run at the same time. An estimate: checks that all start after a pause
-/// must not overload the machine.
+/// The most programs that run at the same time. The value is an estimate, meant to keep the machine
+/// from being overloaded when all checks start at once after a pause.
 const PROGRAMS_MAX: usize = 32;
 
 /// The result of a run.
@@ -194,8 +194,8 @@ impl Means {
             }
         };
         if matches!(check.probe, Probe::Script { .. } | Probe::Udp { .. }) {
-            // These two handle their timeout themselves: a script must be killed, and for UDP a
-            // timeout means passing.
+            // Script and UDP checks handle their timeout themselves: a script must be killed, and
+            // for UDP a timeout means passing.
             return probing.await;
         }
         timeout(patience, probing).await.unwrap_or_else(|_elapsed| {
