@@ -7,8 +7,8 @@
 //!    +--- again when alone -----+                             +--> state <- local <- route <- http
 //! ```
 //!
-//! It owns the clock, the randomness and the tasks, and contains no rules. To embed an agent, call
-//! [`Agent::start`].
+//! This module owns the clock, the randomness and the tasks, and contains no rules. To embed an
+//! agent, call [`Agent::start`].
 
 mod api;
 mod common;

@@ -8,9 +8,9 @@ use crate::types::RaftId;
 pub struct ServerHealth {
     /// The raft node.
     pub raft_id: RaftId,
-    /// It votes.
+    /// Whether the server is a voter.
     pub is_voter: bool,
-    /// It is alive, answers in time and keeps up with the log.
+    /// The server is alive, answers in time and keeps up with the log.
     pub is_healthy: bool,
 }
 

@@ -5,8 +5,8 @@
 //! Pure: a view goes in, and the next change (a `Duty`) comes out. The leader applies one change
 //! and then asks again, so no decision rests on outdated facts.
 //!
-//! Rules and defaults follow Consul's autopilot. A learner is promoted only after it has answered
-//! and caught up.
+//! The decisions and defaults follow Consul's autopilot. A learner is promoted only after it has
+//! answered and caught up.
 
 mod health;
 mod leave;
@@ -32,17 +32,17 @@ pub use stability::Stability;
 /// A server as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
-    /// Its raft node.
+    /// The server's raft node.
     pub raft_id: RaftId,
     /// The agent.
     pub node_id: NodeId,
-    /// Its name.
+    /// The server's name.
     pub name: NodeName,
-    /// Where raft reaches it.
+    /// Where raft reaches the server.
     pub addr: SocketAddr,
-    /// The cluster it says it is in.
+    /// The cluster the server says it is in.
     pub cluster: Option<ClusterId>,
-    /// Its status in gossip.
+    /// The server's status in gossip.
     pub status: MemberStatus,
 }
 
@@ -53,15 +53,15 @@ pub struct Peer {
     pub raft_id: RaftId,
     /// Name of the agent when it was added.
     pub name: String,
-    /// Where raft reaches it.
+    /// Where raft reaches the server.
     pub addr: SocketAddr,
-    /// It votes; else it is a learner.
+    /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
-    /// Last log index that it is known to have.
+    /// Last log index that the server is known to have.
     pub matched: u64,
-    /// It answered the leader recently. Always false on a server that does not lead.
+    /// The server answered the leader recently. Always false on a server that does not lead.
     pub is_answering: bool,
-    /// Time since it last answered the leader, if it ever did.
+    /// Time since the server last answered the leader, if it ever did.
     pub last_answer: Option<Duration>,
 }
 
@@ -70,7 +70,7 @@ pub struct Peer {
 pub struct View {
     /// The leader that decides.
     pub own: RaftId,
-    /// Its cluster.
+    /// The leader's cluster.
     pub cluster: ClusterId,
     /// Every server that gossip knows, whatever its status.
     pub servers: Vec<Server>,
@@ -78,7 +78,8 @@ pub struct View {
     pub peers: Vec<Peer>,
     /// The leader's own last log index.
     pub last_index: u64,
-    /// How many servers the cluster was meant to have, `bootstrap_expect`; none if no server says.
+    /// How many servers the cluster was meant to have, `bootstrap_expect`; `None` if no server
+    /// announces a value.
     pub expected: Option<usize>,
     /// Learners that were healthy for the whole stabilisation time.
     pub stable: Vec<RaftId>,
@@ -103,7 +104,7 @@ pub enum Duty {
     Remove {
         /// The peer.
         raft_id: RaftId,
-        /// Why.
+        /// The cause.
         cause: Cause,
     },
 }
@@ -111,13 +112,13 @@ pub enum Duty {
 /// Why a peer is taken out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// It left, voluntarily or through `force-leave`.
+    /// The server left, voluntarily or through `force-leave`.
     Left,
-    /// Another raft node has its name: its disk was wiped or its machine replaced.
+    /// Another raft node has the server's name: its disk was wiped or its machine replaced.
     Replaced,
-    /// It is dead, and replaced or not needed. It may rejoin later.
+    /// The server is dead, and replaced or not needed. It may rejoin later.
     Dead,
-    /// An operator took it out.
+    /// An operator took the server out.
     Removed,
 }
 

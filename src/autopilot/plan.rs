@@ -1,4 +1,4 @@
-//! The rules, one function each.
+//! Autopilot's rules for changing the raft configuration, one function each.
 
 use super::{Cause, Duty, Peer, Server, View};
 use crate::types::{MemberStatus, RaftId};
@@ -54,7 +54,7 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
     })
 }
 
-/// Whether enough voters are alive without this one to go on, and to commit its removal.
+/// Whether enough voters are alive without this peer to keep a quorum, and to commit its removal.
 fn keeps_quorum(view: &View, without: &Peer) -> bool {
     goes_on(view, without, |_| false)
 }

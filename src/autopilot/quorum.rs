@@ -21,18 +21,18 @@ pub struct QuorumLost {
 /// A voter that is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
-    /// The name that its agent had.
+    /// The name that the voter's agent had.
     pub name: String,
-    /// What is known of it.
+    /// What is known of the voter.
     pub absence: Absence,
 }
 
 /// What is known of a voter that is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Absence {
-    /// Gossip does not see it alive. Its data may be intact.
+    /// Gossip does not see the voter alive. Its data may be intact.
     Silent,
-    /// Gossip sees it, and its server port does not answer: it hangs, or its port is shut.
+    /// Gossip sees the voter, and its server port does not answer: it hangs, or its port is shut.
     Deaf,
     /// An agent with its name has another raft id, so this voter's data is probably gone.
     OtherDisk,

@@ -50,7 +50,8 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
         Some(why) => (None, Says::No { cluster, why }),
         None if view.ledger.bound() == Some(proposal) => (None, yes),
         None => {
-            // A promise to an earlier round of the same proposer ends here: see `Ballot`.
+            // A promise to an earlier round of the same proposer is released by this later round:
+            // see `Ballot`.
             let free = match view.ledger.bound() {
                 Some(earlier) => view.ledger.with_over(earlier.ballot),
                 None => view.ledger.clone(),

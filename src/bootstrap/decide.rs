@@ -20,7 +20,7 @@ pub enum Decision {
     Write {
         /// The next ledger.
         ledger: Ledger,
-        /// What it records.
+        /// What the ledger records.
         change: Change,
     },
     /// Wipe the raft state of this dead proposal, then write [`Ledger::wiped`].
@@ -30,7 +30,7 @@ pub enum Decision {
     Initialize(Proposal),
     /// Ask these servers, then decide again with their answers.
     Ask(Vec<Question>),
-    /// Mint a cluster id and begin a [`Tally`](super::Tally) with this draft (rule 6).
+    /// Generate a cluster id and begin a [`Tally`](super::Tally) with this draft (rule 6).
     Propose(Draft),
     /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1).
     Join(ClusterId),
@@ -64,16 +64,16 @@ pub struct Question {
     pub about: Option<Proposal>,
 }
 
-/// A proposal without its cluster id, which only the driver can mint.
+/// A proposal without its cluster id, which only the driver can generate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Draft {
     /// The members, this server among them, in ascending order of node id.
     pub members: Vec<Server>,
-    /// The other blank servers: members and witnesses, all to be asked.
+    /// The other blank servers: members and witnesses, all of which are asked to promise.
     pub ask: Vec<Server>,
 }
 
-/// A rule: its decision, if it has one.
+/// One bootstrap rule. Returns `None` if the rule does not apply.
 type Rule = fn(&View) -> Option<Decision>;
 
 /// Returns the next step for a server with this view.
@@ -192,8 +192,8 @@ fn silent(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Lets a proposer that is alive finish, which takes no longer than its time limit, rather than
-/// compete with it.
+/// Waits for a live proposer to finish instead of competing with it. The proposer's time limit
+/// bounds the wait.
 fn in_progress(view: &View) -> Option<Decision> {
     view.alive().find_map(|peer| match peer.standing() {
         Some(Standing::Proposing(cluster)) => Some(Decision::Wait(Waiting::InProgress {

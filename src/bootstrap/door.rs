@@ -20,11 +20,11 @@ pub struct Speech {
 /// What becomes of a raft message.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Admission {
-    /// Deliver it.
+    /// Deliver the message.
     Open,
-    /// Write and sync this ledger, then deliver it.
+    /// Write and sync this ledger, then deliver the message.
     Adopt(Ledger),
-    /// Reject it.
+    /// Reject the message.
     Shut(Shut),
 }
 

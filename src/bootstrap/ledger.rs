@@ -27,8 +27,8 @@ const STRANGERS_MAX: usize = 64;
 
 /// The durable record. The driver writes it atomically and syncs it before acting on it.
 ///
-/// It belongs to one raft id. A server that loses its ledger needs a new raft id, or it could break
-/// a promise that it has forgotten.
+/// The ledger belongs to one raft id. A server that loses its ledger needs a new raft id, or it
+/// could break a promise that it has forgotten.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Ledger {
     form: Form,
@@ -36,7 +36,7 @@ pub struct Ledger {
     /// Committed clusters reported by their own members (rule 1). Empty once this server is in a
     /// cluster.
     heard: BTreeSet<ClusterId>,
-    /// Per proposer the last round that is known to be over, all earlier ones included.
+    /// For each proposer, the last round that is known to be over. All earlier rounds are over too.
     over: BTreeMap<RaftId, u64>,
 }
 
@@ -53,15 +53,15 @@ pub enum Seat {
     /// In no cluster and bound to nothing.
     #[default]
     Blank,
-    /// It is collecting promises for this proposal (rule 6). A restart aborts it: see
+    /// This server is collecting promises for this proposal (rule 6). A restart aborts it: see
     /// [`Ledger::restarted`].
     Preparing(Proposal),
-    /// It promised this to another server (rule 7).
+    /// This server has promised another server's proposal (rule 7).
     Promised {
-        /// The promise; as a member or as a witness.
+        /// The proposal that this server promised, as a member or as a witness.
         proposal: Proposal,
-        /// It refused the proposal because the proposer went silent (rule 9), and rejects its raft
-        /// messages until it has committed elsewhere. Never set for a witness.
+        /// This server refused the proposal because the proposer went silent (rule 9), and rejects
+        /// its raft messages until it has committed elsewhere. Never set for a witness.
         refused: bool,
     },
     /// Raft runs for this proposal, which is not known to have committed. The proposer enters this
@@ -69,7 +69,7 @@ pub enum Seat {
     Founding(Proposal),
     /// The proposal is dead, and the raft state that it left must be wiped before anything else.
     Wiping(Proposal),
-    /// In this cluster, which has committed. Final.
+    /// The server is in this cluster, which has committed. This state is final.
     Member(ClusterId),
 }
 
@@ -201,7 +201,7 @@ impl Ledger {
         }))
     }
 
-    /// Promises (rule 7). Whatever bound the server before is over.
+    /// Records a promise (rule 7). Any proposal that bound the server before is over.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Promised {
             proposal: proposal.clone(),

@@ -28,37 +28,39 @@ pub enum Message {
 /// The bootstrap state that a server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Standing {
-    /// In no cluster, bound to no proposal, and knowing of no cluster.
+    /// The server is in no cluster, is bound to no proposal, and knows of no cluster.
     Blank,
-    /// Proposes this cluster right now; over within the proposer's time limit.
+    /// The server is proposing this cluster now. The proposal ends within the proposer's time
+    /// limit.
     Proposing(ClusterId),
-    /// Has promised the proposal for this cluster.
+    /// The server has promised the proposal for this cluster.
     Promised(ClusterId),
     /// Raft runs here for this cluster, which is not known to have committed anything yet.
     Founding(ClusterId),
-    /// In this cluster, which has committed.
+    /// The server is in this cluster, which has committed.
     InCluster(ClusterId),
-    /// In no cluster, but knows of this one and therefore never bootstraps.
+    /// The server is in no cluster, but knows of this cluster and therefore never bootstraps.
     Heard(ClusterId),
-    /// Holds raft data, but no record of the cluster it belongs to; takes no part in anything.
+    /// The server holds raft data, but no record of the cluster it belongs to. It takes no part in
+    /// any bootstrap.
     Lost,
 }
 
 /// What has become of a proposal, as one server knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
-    /// This server is not bound to it and cannot tell what became of it.
+    /// This server is not bound to the proposal and cannot tell what became of it.
     Unbound,
-    /// It binds this server.
+    /// The proposal binds this server.
     Pending,
-    /// This member promised and then refused it, and rejects its raft messages until it has
-    /// committed elsewhere.
+    /// This member promised and then refused the proposal, and rejects its raft messages until it
+    /// has committed elsewhere.
     Refused,
-    /// This member has started raft for it.
+    /// This member has started raft for the proposal.
     Founding,
-    /// It has committed.
+    /// The proposal has committed.
     Committed,
-    /// It can never commit.
+    /// The proposal can never commit.
     Dead,
 }
 
@@ -67,31 +69,31 @@ pub enum Fate {
 pub struct Answer {
     /// The answering server's raft id. If it is not the expected id, the server was wiped.
     pub from: RaftId,
-    /// Its state after handling the message.
+    /// The answering server's state after handling the message.
     pub standing: Standing,
-    /// The answer proper.
+    /// The part of the answer that depends on the request.
     pub says: Says,
 }
 
 /// The part of an answer that depends on the question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Says {
-    /// To `Ask` and `Over`.
+    /// The answer to `Ask` and `Over`.
     Noted,
-    /// To `AskAbout`.
+    /// The answer to `AskAbout`.
     Fate(Fate),
-    /// To `Prepare` of this cluster: the promise is on disk.
+    /// The server accepts a `Prepare`, and its promise is on disk.
     Yes {
         /// The cluster promised.
         cluster: ClusterId,
         /// How many servers may exist, as far as this server knows (rule 5).
         electorate: u64,
     },
-    /// To `Prepare` of this cluster: no.
+    /// The server declines a `Prepare`.
     No {
         /// The cluster asked about.
         cluster: ClusterId,
-        /// Why not.
+        /// Why the server declined.
         why: No,
     },
 }
@@ -105,31 +107,31 @@ pub enum No {
     /// This proposal or a later one of the same proposer is over.
     #[error("the proposal is over")]
     Over,
-    /// It promised this proposal and then refused it, because the proposer went silent.
+    /// The server promised this proposal and then refused it, because the proposer went silent.
     #[error("it refused the proposal, because the proposer was silent")]
     Refused,
-    /// Bound to another proposal.
+    /// The server is bound to another proposal.
     #[error("it is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
-    /// In a cluster.
+    /// The server is already in a cluster.
     #[error("it is in cluster {0}")]
     InCluster(ClusterId),
-    /// Knows of an existing cluster (rule 1).
+    /// The server knows of an existing cluster (rule 1).
     #[error("it knows of cluster {0}")]
     Heard(ClusterId),
-    /// Wants another number of servers.
+    /// The server expects a different number of servers.
     #[error("it says {0}")]
     Expects(Expectation),
     /// The proposal pairs this server's node id with another raft id, or the reverse.
     #[error("its raft id and node id do not match the proposal")]
     OtherDisk,
-    /// It has raft data but no ledger.
+    /// The server has raft data but no ledger.
     #[error("it has raft data but no record of its cluster")]
     LedgerLost,
-    /// Its ledger cannot record another proposer.
+    /// The server's ledger cannot record another proposer.
     #[error("it remembers too many proposers")]
     Full,
-    /// Gossip has not told it of the proposer yet.
+    /// Gossip has not told the server of the proposer yet.
     #[error("it does not know the proposer")]
     Stranger,
 }

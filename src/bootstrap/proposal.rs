@@ -17,13 +17,13 @@ pub const MEMBERS_MAX: usize = 64;
 /// A server's ids and address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Server {
-    /// The agent. Proposers and members are chosen by the order of these.
+    /// The agent's node id. Proposers and members are chosen in the order of node ids.
     pub node_id: NodeId,
     /// The raft node. The id belongs to the data directory, so a wiped server gets a new id.
     pub raft_id: RaftId,
     /// The node name.
     pub name: NodeName,
-    /// Where it answers requests and raft messages.
+    /// Where the server answers requests and raft messages.
     pub rpc_addr: SocketAddr,
 }
 
@@ -35,7 +35,7 @@ pub struct Server {
 pub struct Ballot {
     /// The proposer's raft id.
     pub proposer: RaftId,
-    /// Counts its proposals from 1.
+    /// Counts the proposer's proposals from 1.
     pub round: u64,
 }
 

@@ -26,14 +26,15 @@ pub struct Tally {
 pub enum Verdict {
     /// Answers are missing.
     Pending,
-    /// Rule 8: write this ledger, synced; then decide again, which says `Initialize`.
+    /// Rule 8: the proposal succeeded. Write and sync this ledger; the next decision is then
+    /// `Initialize`.
     Found(Ledger),
-    /// Write this ledger, synced; tell all that were asked that the ballot is over; back off with
-    /// jitter before the next proposal.
+    /// The proposal failed. Write and sync this ledger, tell all asked servers that the ballot is
+    /// over, and back off with jitter before the next proposal.
     Abort {
         /// The next ledger.
         ledger: Ledger,
-        /// Why.
+        /// The cause.
         why: Aborted,
     },
     /// The ledger no longer holds the proposal (it was told that it is over, or the operator gave
@@ -96,7 +97,7 @@ impl Tally {
         &self.proposal
     }
 
-    /// The servers to ask, this one not among them.
+    /// The servers to ask, excluding this server.
     pub fn asked(&self) -> &[Server] {
         &self.asked
     }

@@ -18,7 +18,7 @@ use super::{Fate, Ledger, Seat, Server, Standing};
 pub struct View {
     /// This server.
     pub own: Own,
-    /// Its record, as it is on disk.
+    /// This server's ledger, as it is on disk.
     pub ledger: Ledger,
     /// Every other server of the datacenter that gossip knows, whatever its status; a whole
     /// member list, never a part of one (rule 0). Does not hold this server.
@@ -43,11 +43,11 @@ pub struct View {
 /// This server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Own {
-    /// Its ids and address.
+    /// This server's ids and address.
     pub server: Server,
-    /// Its bootstrap setting.
+    /// This server's bootstrap setting.
     pub expectation: Expectation,
-    /// How it counts servers that have not answered.
+    /// How this server counts servers that have not answered.
     pub safety: Safety,
     /// What raft holds on this disk.
     pub raft: Raft,
@@ -56,28 +56,28 @@ pub struct Own {
 /// Another server of the datacenter.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Peer {
-    /// Its ids and address, as it announced them.
+    /// The server's ids and address, as it announced them.
     pub server: Server,
-    /// The bootstrap setting that it announced.
+    /// The bootstrap setting that the server announced.
     pub expectation: Expectation,
-    /// The cluster that it announced through gossip.
+    /// The cluster that the server announced through gossip.
     pub announced: Option<ClusterId>,
-    /// Whether gossip sees it.
+    /// Whether gossip sees the server.
     pub status: MemberStatus,
-    /// Whether it answers on the server port.
+    /// Whether the server answers on the server port.
     pub contact: Contact,
-    /// The state that it last reported on the server port.
+    /// The state that the server last reported on the server port.
     pub last_said: Option<Standing>,
 }
 
 /// Whether a server answered when it was last asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Contact {
-    /// It has not been asked, or too long ago.
+    /// The server has not been asked, or too long ago.
     Unasked,
-    /// It gave no answer, which means unknown, never blank.
+    /// The server gave no answer. Its state is unknown, and must not be taken for blank.
     Silent,
-    /// It answered, so `last_said` is current.
+    /// The server answered, so `last_said` is current.
     Answered,
 }
 
@@ -192,7 +192,7 @@ impl View {
 
     /// How many servers there could be, this one included (rule 5).
     ///
-    /// For `-bootstrap` it is this one alone (rule 10).
+    /// With `-bootstrap`, only this server counts (rule 10).
     pub fn electorate(&self) -> u64 {
         if self.own.expectation == Expectation::Alone {
             return 1;
@@ -244,7 +244,7 @@ impl Expectation {
 }
 
 impl Peer {
-    /// Its current reported state; `None` if it has not answered (rule 4).
+    /// The server's current reported state; `None` if it has not answered (rule 4).
     pub fn standing(&self) -> Option<Standing> {
         match self.contact {
             Contact::Answered => self.last_said,

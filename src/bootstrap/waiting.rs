@@ -48,21 +48,21 @@ pub enum Waiting {
     },
     /// Another server is about to propose (rule 6).
     StandBy {
-        /// The proposer to be.
+        /// The server that will propose.
         proposer: NodeName,
     },
     /// A proposal is in progress.
     InProgress {
-        /// The cluster it would be.
+        /// The id of the proposed cluster.
         cluster: ClusterId,
         /// The proposer, if known.
         proposer: Option<NodeName>,
     },
     /// The remaining members can neither complete nor end a proposal (rule 9).
     Blocked {
-        /// The cluster it would have been.
+        /// The id of the proposed cluster.
         cluster: ClusterId,
-        /// Its members that do not answer.
+        /// The proposal's members that do not answer.
         silent: Vec<NodeName>,
     },
 }

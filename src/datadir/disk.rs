@@ -16,7 +16,7 @@ const LOCK: &str = "lock";
 const DIR_MODE: u32 = 0o700;
 /// The same mode as Consul's `node-id` file.
 const FILE_MODE: u32 = 0o600;
-/// Any bit that lets somebody write.
+/// The write permission bits of owner, group and others.
 const WRITE_BITS: u32 = 0o222;
 
 /// Says whether a directory is there or could be created, without writing.

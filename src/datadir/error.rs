@@ -25,7 +25,7 @@ pub enum DataDirError {
     NotADirectory {
         /// The directory asked for.
         dir: PathBuf,
-        /// What is in the way.
+        /// The path that exists but is not a directory.
         path: PathBuf,
     },
     /// The directory cannot be written, or not be created.
@@ -46,7 +46,7 @@ pub enum DataDirError {
     Io {
         /// What was done, such as `write`.
         operation: &'static str,
-        /// To which file or directory.
+        /// The file or directory of the operation.
         path: PathBuf,
         /// The I/O error.
         source: io::Error,

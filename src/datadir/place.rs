@@ -14,8 +14,8 @@ use crate::host::Store;
 pub(super) enum Place {
     Disk {
         dir: PathBuf,
-        /// Held, not used: the lock lives as long as the file is open. None if there was no
-        /// file to lock and none may be made.
+        /// The lock file, which is only kept open: the lock lives as long as the file is open. None
+        /// if there was no file to lock and none may be made.
         _lock: Option<File>,
         /// Serializes writes, because two writes of the same file would share a temporary file.
         writing: Mutex<()>,

@@ -8,13 +8,13 @@ use crate::types::NodeId;
 /// A push/pull to carry out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
-    /// With any agent at this address.
+    /// A push/pull with any agent at this address.
     Exchange(SocketAddr),
-    /// With this member, and not with another agent that has its address now.
+    /// A push/pull with this member, and not with another agent that has its address now.
     ExchangeWith(SocketAddr, NodeId),
-    /// With a suspected member, to find out whether it is alive.
+    /// A push/pull with a suspected member, to find out whether it is alive.
     CheckSuspect(Identity),
-    /// With a member at the address that it had before this agent restarted.
+    /// A push/pull with a member at the address that it had before this agent restarted.
     CheckHome(SocketAddr, NodeId),
 }
 
@@ -35,6 +35,6 @@ pub(crate) struct FollowUps {
     pub(crate) unknown: Option<SocketAddr>,
     /// An agent of another cluster, or with this agent's node id: both sides should report it.
     pub(crate) conflicting: Option<SocketAddr>,
-    /// The member that has this agent's name, for the same reason.
+    /// The member that has this agent's name: both sides should report the conflict.
     pub(crate) same_name: Option<(SocketAddr, NodeId)>,
 }

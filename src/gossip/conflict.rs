@@ -14,7 +14,7 @@ use crate::types::{Announcement, ClusterId, Datacenter, NodeId, NodeName, Reason
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ConflictKind {
-    /// They belong to different clusters.
+    /// The two members belong to different clusters.
     Cluster,
     /// This agent is blank, and its list already holds a member of another cluster.
     AmbiguousCluster,
@@ -22,7 +22,7 @@ pub enum ConflictKind {
     NodeId,
     /// Two live members have the same name.
     NodeName,
-    /// They are in different datacenters.
+    /// The two members are in different datacenters.
     Datacenter,
 }
 
@@ -47,17 +47,17 @@ impl ConflictKind {
 /// One side of a conflict, as far as it is known.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
-    /// Where its gossip listens, or where the datagram came from.
+    /// Where the agent's gossip listens, or where the datagram came from.
     pub addr: SocketAddr,
-    /// Its node id; unknown when only a datagram was seen.
+    /// The agent's node id; unknown when only a datagram was seen.
     pub node_id: Option<NodeId>,
-    /// Its name; unknown when only a datagram was seen.
+    /// The agent's name; unknown when only a datagram was seen.
     pub name: Option<NodeName>,
-    /// Its datacenter; unknown when only a datagram was seen.
+    /// The agent's datacenter; unknown when only a datagram was seen.
     pub datacenter: Option<Datacenter>,
-    /// Its cluster; none while it is blank, or when only a datagram's tag was seen.
+    /// The agent's cluster; none while it is blank, or when only a datagram's tag was seen.
     pub cluster: Option<ClusterId>,
-    /// The generation of its process; unknown when only a datagram was seen.
+    /// The generation of the agent's process; unknown when only a datagram was seen.
     pub generation: Option<u64>,
 }
 

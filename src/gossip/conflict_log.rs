@@ -50,8 +50,8 @@ impl ConflictLog {
         if conflict.is_named() || !seen.conflict.is_named() {
             let told = seen.conflict.refused_by;
             seen.conflict = conflict;
-            // A refusal by the other party proves that it is alive; a third member's must not hide
-            // that.
+            // A refusal by the other party proves that it is alive; a later refusal by a third
+            // member must not hide that.
             if told == Some(RefusedBy::Other) {
                 seen.conflict.refused_by = told;
             }

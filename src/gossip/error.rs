@@ -118,7 +118,7 @@ pub enum GossipError {
     /// The other agent is blank and waits for its own join sources first.
     #[error("{addr} has just started and asks its own sources first")]
     Early {
-        /// Where it is.
+        /// Where the agent is.
         addr: SocketAddr,
     },
     /// The agent there is about to leave.

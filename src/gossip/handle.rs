@@ -257,7 +257,7 @@ impl Gossip {
     /// Returns when a task of gossip has ended: after `stop`, or because it panicked.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// This method is cancel safe.
     pub async fn ended(&self) {
         let mut ended = self.tasks.ended.clone();
         // An error means that all tasks have ended.

@@ -27,7 +27,7 @@ pub(crate) struct Identity {
     pub(crate) node_id: NodeId,
     /// Where datagrams reach it.
     pub(crate) addr: SocketAddr,
-    /// Which of its lives this is.
+    /// The member's current period of membership; see `Life`.
     pub(crate) life: Life,
 }
 

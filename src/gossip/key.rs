@@ -80,12 +80,13 @@ impl Key {
     /// Takes the bytes of a key: 16 for AES-128, 24 or 32 for AES-256.
     ///
     /// # Errors
-    /// Any other number of bytes.
+    /// The key is not 16, 24 or 32 bytes long.
     pub fn new(bytes: &[u8]) -> Result<Self, KeyError> {
         let (len, hashed) = (bytes.len(), digest(&SHA256, bytes));
         let (algorithm, material) = match len {
             16 => (&AES_128_GCM, bytes),
-            // ring has no AES-192. The hash is as strong as the key, and equal on all members.
+            // ring has no AES-192, so a 24-byte key is hashed to an AES-256 key. The hash is as
+            // strong as the key, and equal on all members.
             24 => (&AES_256_GCM, hashed.as_ref()),
             _ => (&AES_256_GCM, bytes),
         };

@@ -52,11 +52,11 @@ pub struct ShownKeys {
 /// How other members use a key that is not this agent's primary key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyUse {
-    /// How many messages it has decrypted.
+    /// How many messages the key has decrypted.
     pub count: u64,
-    /// The time of the last one.
+    /// The time of the last message that the key decrypted.
     pub last: Instant,
-    /// The sender of the last one.
+    /// The sender of the last message that the key decrypted.
     pub from: SocketAddr,
 }
 

@@ -9,7 +9,7 @@ use tracing::debug;
 
 use super::LogLimiter;
 
-/// The descriptors are split three ways: the API, incoming connections from other agents, and
+/// The file descriptors are split three ways: the API, incoming connections from other agents, and
 /// everything that must never run short (gossip, outgoing connections and files).
 const PARTS: u64 = 3;
 

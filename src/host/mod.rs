@@ -57,7 +57,7 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 
 /// A port that takes streams.
 pub trait Listener: fmt::Debug + Send + Sync {
-    /// Where it listens, with the real port.
+    /// The local address, with the port that was actually bound.
     fn addr(&self) -> SocketAddr;
 
     /// Accepts the next stream and returns it with the remote address. Small writes are sent at
@@ -67,13 +67,13 @@ pub trait Listener: fmt::Debug + Send + Sync {
     /// Any I/O error, usually a temporary lack of file descriptors.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// This method is cancel safe.
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 }
 
 /// A port for datagrams.
 pub trait Datagrams: fmt::Debug + Send + Sync {
-    /// Where it is, with the real port.
+    /// The local address, with the port that was actually bound.
     fn addr(&self) -> SocketAddr;
 
     /// Hands a datagram to the system without waiting.
@@ -88,7 +88,7 @@ pub trait Datagrams: fmt::Debug + Send + Sync {
     /// Any I/O error.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// This method is cancel safe.
     fn receive<'a>(
         &'a self,
         buffer: &'a mut [u8],

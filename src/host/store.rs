@@ -66,7 +66,7 @@ pub enum Storage {
     Nowhere,
 }
 
-/// A directory, or nowhere.
+/// Uses the directory if there is one, and otherwise stores nothing.
 impl From<Option<PathBuf>> for Storage {
     fn from(dir: Option<PathBuf>) -> Self {
         dir.map_or(Self::Nowhere, Self::Directory)

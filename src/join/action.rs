@@ -58,7 +58,7 @@ pub struct Token {
 }
 
 impl Token {
-    /// The source whose work it is; none if it is the refresh.
+    /// The source that the token belongs to; `None` for the periodic refresh.
     pub const fn source(self) -> Option<SourceId> {
         self.source
     }
@@ -98,7 +98,7 @@ pub enum Notice {
     Joined {
         /// The source that listed them.
         source: SourceId,
-        /// How many.
+        /// How many agents were joined.
         count: usize,
     },
     /// An attempt failed; there will be another.
@@ -107,14 +107,14 @@ pub enum Notice {
         source: SourceId,
         /// The number of the attempt in this round, from 1.
         attempt: u32,
-        /// Why.
+        /// The cause.
         reason: Reason,
     },
     /// An attempt failed, and the source is not tried again.
     Ended {
         /// The source.
         source: SourceId,
-        /// What ended it.
+        /// What ended the source.
         ended: Ended,
         /// Why the last attempt failed.
         reason: Reason,
@@ -146,7 +146,7 @@ pub enum Waker {
 /// Why the engine stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It was told to.
+    /// The engine received a `Stop` event.
     Told,
     /// Nothing was ever joined, and every source has ended.
     Exhausted,
@@ -154,7 +154,7 @@ pub enum Outcome {
     OnceFailed {
         /// The source.
         source: SourceId,
-        /// Why.
+        /// The cause.
         reason: Reason,
     },
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use super::{Policy, Retry, Window};
 
-/// The cap after the first attempt. Servers that start together are a fraction of a second apart.
+/// The longest backoff after the first attempt. Servers that start together are a fraction of a
+/// second apart.
 const FIRST: Duration = Duration::from_millis(250);
 
 /// The longest pause after a successful lookup while waiting for servers to bootstrap with. A

@@ -9,18 +9,18 @@ use super::{Reason, SourceId, Token};
 /// An event. A result carries the token of its action; late and duplicate results are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// The agent is up; begin. Only the first has an effect.
+    /// The agent has started. Only the first `Started` event has an effect.
     Started,
     /// A source was resolved, or could not be within its deadline.
     Resolved {
-        /// The work that was asked for.
+        /// The token of the action that this event answers.
         token: Token,
-        /// What came of it.
+        /// The result of the lookup.
         answer: Result<Found, Failure>,
     },
     /// Every address of a [`Join`](super::Action::Join) was tried.
     Joined {
-        /// The work that was asked for.
+        /// The token of the action that this event answers.
         token: Token,
         /// The action's addresses at which another agent was joined. If empty, the join failed.
         reached: Vec<Address>,
@@ -30,9 +30,9 @@ pub enum Event {
     /// No address of a [`Join`](super::Action::Join) could be tried to the end, or all failed and
     /// the driver knows why.
     JoinFailed {
-        /// The work that was asked for.
+        /// The token of the action that this event answers.
         token: Token,
-        /// Why.
+        /// The cause.
         failure: Failure,
     },
     /// A sleep is over.
@@ -57,7 +57,7 @@ pub enum Event {
     Stop,
 }
 
-/// All that the engine needs of an answer.
+/// The parts of a source's answer that the engine needs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Found {
     /// The addresses to try, ports filled in, without this agent's own addresses as far as the
@@ -84,14 +84,14 @@ pub struct Failure {
 /// When to try again. It is the only part of a failure that the engine acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Retry {
-    /// It cannot work before the configuration is changed: the source ends.
+    /// The attempt cannot work before the configuration is changed: the source ends.
     Never,
-    /// After a backoff.
+    /// Retry after a backoff.
     Backoff,
-    /// After a backoff, or sooner while waiting for servers to bootstrap with
+    /// Retry after a backoff, or sooner while waiting for servers to bootstrap with
     /// ([`Policy::founds`](super::Policy::founds)): the source works, and may list more addresses
     /// in a moment.
     Soon,
-    /// After this delay, which the provider requested, plus a backoff.
+    /// Retry after this delay, which the provider requested, plus a backoff.
     After(Duration),
 }

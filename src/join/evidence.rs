@@ -15,10 +15,10 @@ use super::{Found, SourceId};
 pub struct Evidence {
     /// The source.
     pub source: SourceId,
-    /// It gave a complete answer at least once.
+    /// The source gave a complete answer at least once.
     pub is_complete: bool,
-    /// Addresses other than this agent's own: those of its last complete answer, and of the last
-    /// one with gaps if that came later.
+    /// Addresses other than this agent's own: those of the source's last complete answer, and those
+    /// of its last incomplete answer if that came later.
     pub listed: BTreeSet<Address>,
     /// The listed addresses at which another agent was joined, through any source.
     pub reached: BTreeSet<Address>,

@@ -12,28 +12,29 @@ pub struct SourceId(pub u16);
 /// What a failure of a source means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// It is tried again, as all sources of the agent are.
+    /// The source is retried after a failure. The agent uses this kind for all its sources.
     Retry,
-    /// A failure of the first attempt stops the engine; after a success it is as `Retry`. For programs
-    /// that drive an engine of their own.
+    /// A failure of the first attempt stops the engine; after a success the source behaves like
+    /// `Retry`. Meant for programs that drive an engine of their own.
     Once,
 }
 
 /// What asking a source costs others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
-    /// Free, or DNS queries, whose answers have a TTL. Queried at every refresh at which it is due.
+    /// The source costs nothing, or only DNS queries, whose answers have a TTL. It is queried at
+    /// every refresh at which it is due.
     Light,
-    /// API calls. Such sources take turns, one per refresh.
+    /// The source makes API calls. Such sources take turns, one per refresh.
     Call,
 }
 
 /// How a source is treated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Manner {
-    /// What a failure of it means.
+    /// What a failure of the source means.
     pub kind: Kind,
-    /// What asking it costs.
+    /// What asking the source costs.
     pub cost: Cost,
 }
 
@@ -52,37 +53,37 @@ impl From<Kind> for Manner {
 pub enum Activity {
     /// Not started, or done for this round.
     Idle,
-    /// It is being resolved.
+    /// The source is being resolved.
     Resolving {
         /// The number of the attempt in this round, from 1.
         attempt: u32,
-        /// The work that is awaited.
+        /// The token of the awaited event.
         token: Token,
     },
-    /// What it listed is being joined.
+    /// What the source listed is being joined.
     Joining {
         /// The number of the attempt in this round, from 1.
         attempt: u32,
-        /// The work that is awaited.
+        /// The token of the awaited event.
         token: Token,
     },
-    /// It waits for its next attempt.
+    /// The source waits for its next attempt.
     Sleeping {
         /// The number of the attempt that was made last.
         attempt: u32,
-        /// The work that is awaited.
+        /// The token of the awaited event.
         token: Token,
     },
-    /// It is not tried again.
+    /// The source is not tried again.
     Ended(Ended),
 }
 
 /// Why a source is not tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ended {
-    /// It used up its attempts before the first join. A new round restarts it.
+    /// The source used up its attempts before the first join. A new round restarts it.
     Exhausted,
-    /// It cannot work before the configuration is changed.
+    /// The source cannot work before the configuration is changed.
     Misconfigured,
 }
 
@@ -123,17 +124,17 @@ impl Source {
         }
     }
 
-    /// What it is doing.
+    /// What the source is doing.
     pub const fn activity(&self) -> Activity {
         self.activity
     }
 
-    /// Why its last attempt failed, if it did.
+    /// Why the source's last attempt failed, if it did.
     pub const fn last_failure(&self) -> Option<Reason> {
         self.last_failure
     }
 
-    /// It was asked, and what it listed was tried, at least once.
+    /// Whether the source was queried, and its addresses were tried, at least once.
     pub const fn was_tried(&self) -> bool {
         match self.activity {
             Activity::Resolving { attempt, .. } | Activity::Joining { attempt, .. } => attempt > 1,
@@ -145,7 +146,7 @@ impl Source {
         }
     }
 
-    /// The token of its last attempt.
+    /// The token of the source's last attempt.
     pub(super) const fn token(&self) -> Token {
         self.token
     }
@@ -185,7 +186,7 @@ impl Source {
         attempt.saturating_sub(self.soon_after)
     }
 
-    /// Notes for how many refreshes its answer stays valid.
+    /// Notes for how many refreshes the source's answer stays valid.
     pub(super) const fn keep_for(&mut self, refreshes: u32) {
         self.fresh = refreshes;
     }
@@ -197,7 +198,7 @@ impl Source {
         is_due
     }
 
-    /// Whether its first attempt of this round is still running.
+    /// Whether the source's first attempt of this round is still running.
     pub(super) const fn is_unheard(&self) -> bool {
         matches!(
             self.activity,
@@ -205,7 +206,7 @@ impl Source {
         )
     }
 
-    /// A new round would begin it.
+    /// Whether a new round would start this source.
     pub(super) const fn is_startable(&self) -> bool {
         matches!(
             self.activity,

@@ -1,4 +1,4 @@
-//! The rules of a client: which server it uses, and whose reason it shows.
+//! How a client chooses the server that it uses, and the server whose reason it reports.
 
 use std::time::Duration;
 
@@ -6,12 +6,13 @@ use super::{Probe, Question, Table};
 use crate::types::{RaftId, Reason};
 use crate::why::Told;
 
-/// Servers whose response times differ by less are equally near. Chosen: the variation of an idle
-/// datacenter network and a busy server is smaller.
+/// Servers whose response times differ by less than this count as equally near. Chosen: the
+/// variation of an idle datacenter network and a busy server is smaller.
 const NEAR: Duration = Duration::from_millis(2);
 
 impl Table {
-    /// A probe for the reason of each living server, in the order in which a client uses them.
+    /// One `Question::Reason` probe for each living server, in the order in which a client uses
+    /// them.
     pub fn servers(&self) -> impl Iterator<Item = Probe> {
         self.alive().map(|row| row.probe(Question::Reason))
     }

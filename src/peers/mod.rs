@@ -30,7 +30,7 @@ pub struct Probe {
     pub to: RaftId,
     /// The address of its server port.
     pub addr: SocketAddr,
-    /// What it is asked.
+    /// What the server is asked.
     pub question: Question,
 }
 
@@ -52,13 +52,13 @@ pub enum Question {
 /// The answer to a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Question::Reason`].
+    /// The answer to [`Question::Reason`].
     Reason(Said),
-    /// To [`Question::Standing`].
+    /// The answer to [`Question::Standing`].
     Standing(Standing),
-    /// To [`Question::LeaderOf`].
+    /// The answer to [`Question::LeaderOf`].
     Leader(Option<Leader>),
-    /// To the other questions: the table keeps only that the server answered.
+    /// The answer to the other questions: the table keeps only that the server answered.
     Alive,
 }
 
@@ -85,7 +85,7 @@ pub struct Leader {
 /// What is known about the other servers.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
-    /// In the order in which a client uses them.
+    /// The servers, in the order in which a client uses them.
     rows: Vec<Row>,
     /// This server's position in the latest round.
     position: Position,
@@ -112,18 +112,19 @@ struct Row {
 struct History {
     /// When the latest finished probe was sent.
     probed_at: Option<Duration>,
-    /// How long it took.
+    /// How long the probe took.
     took: Duration,
-    /// Why it failed, and since when all probes have failed.
+    /// Why the probe failed, and since when all probes have failed.
     failure: Option<(Failure, Duration)>,
     reason: Option<Said>,
     /// The last standing that the server reported. Silence does not erase it.
     standing: Option<Standing>,
-    /// The result of the last question for the standing, and its time.
+    /// The result of the last `Question::Standing` probe, and its time.
     contact: Option<(Contact, Duration)>,
-    /// The leaders that it named in the last two rounds.
+    /// The leaders that the server named in the last two rounds.
     leaders: [Option<Leader>; 2],
-    /// When it last sent a bootstrap message, or else since when it should have.
+    /// When the server last sent a bootstrap message or, if it has sent none, since when one is
+    /// expected.
     called_at: Option<Duration>,
 }
 

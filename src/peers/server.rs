@@ -1,4 +1,4 @@
-//! The rules of a server: which servers it probes once a second, and what their silence means.
+//! Which peers a server probes once a second, and what their silence means.
 //!
 //! A leader with a closed port still leads, because it opens the connections to its followers. But
 //! followers forward requests to that port. So each follower probes it, and a leader that is not
@@ -24,7 +24,7 @@ pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
 /// servers have reported the reason.
 pub const UNPROBED_ROUNDS: u32 = 10;
 /// A server that has not answered for this long is not expected to take part in an election.
-/// Chosen: two probes in a row; known by the time that a missing leader is reported.
+/// Chosen: two probes in a row, so the silence is known before a missing leader is reported.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// How long a TLS error keeps a new server out of raft before it is probed again. Chosen: after
 /// correcting a file, the operator sees the effect within seconds.
@@ -35,12 +35,12 @@ const PROBED_MAX: usize = 16;
 /// A server's position in raft.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Position {
-    /// It hears no leader, or is not in the raft configuration.
+    /// The server hears no leader, or is not in the raft configuration.
     #[default]
     Leaderless,
-    /// It hears this leader.
+    /// The server hears this leader.
     Follower(Leader),
-    /// It leads.
+    /// The server leads.
     Leader {
         /// The number of voters, including the leader.
         voters: usize,
@@ -54,7 +54,7 @@ pub enum Position {
 pub enum Round {
     /// Send these probes.
     Probe(Vec<Probe>),
-    /// Hand leadership over, because no server can connect to this one.
+    /// Hand leadership over, because no server can connect to this leader.
     HandOver,
 }
 
@@ -71,7 +71,7 @@ impl Table {
                 history.leaders = [None, None];
             }
         }
-        // With two voters the leader stays: the other one is no majority without it.
+        // With two voters the leader stays: the other voter alone is not a majority.
         let is_replaceable =
             matches!(position, Position::Leader { voters, answering } if answering > voters / 2);
         self.unprobed_rounds = if is_replaceable {
@@ -124,7 +124,7 @@ impl Table {
         }
     }
 
-    /// Names of the blank servers that should call this one and do not: this server's port is
+    /// Names of the blank servers that should call this server and do not: this server's port is
     /// closed to them, or its advertised address is wrong.
     pub fn not_calling(&self, now: Duration) -> BTreeSet<String> {
         let is_late = |at: Duration| now >= at + UNCALLED_AFTER;

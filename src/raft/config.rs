@@ -94,7 +94,7 @@ pub enum ConfigError {
     /// The multiplier is out of range.
     #[error("raft_multiplier {value} is not between {MULTIPLIER_MIN} and {MULTIPLIER_MAX}")]
     Multiplier {
-        /// As given.
+        /// The configured value.
         value: u32,
     },
     /// A threshold of zero would snapshot after every entry.
@@ -103,7 +103,7 @@ pub enum ConfigError {
     /// openraft rejected the configuration derived from the settings.
     #[error("invalid raft settings: {reason}")]
     Refused {
-        /// In openraft's words.
+        /// The error message from openraft.
         reason: String,
     },
 }
@@ -111,7 +111,7 @@ pub enum ConfigError {
 /// The timers derived from a multiplier; see the module documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Timers {
-    /// In milliseconds.
+    /// The lease, in milliseconds.
     lease: u32,
 }
 
@@ -132,7 +132,7 @@ impl Timers {
         self.percent(100)
     }
 
-    /// Between two heartbeats.
+    /// The time between two heartbeats.
     pub(super) const fn heartbeat(self) -> Duration {
         self.percent(30)
     }

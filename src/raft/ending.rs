@@ -45,8 +45,8 @@ impl Raft {
             let _end: Option<()> = self.inner.machine_ended.lock().await.recv().await;
             "the state machine ended".to_owned()
         };
-        // Prefer the most specific reason: the log's names the file, and the core's explains why
-        // the state machine ended.
+        // Prefer the most specific reason: the log's error names the file, and the error of
+        // openraft's core explains why the state machine ended.
         tokio::select! {
             biased;
             reason = LogStore::failed(self.inner.log_failure.clone()) => reason,

@@ -28,19 +28,19 @@ pub enum RaftError {
     /// The state cannot be restored from the log and the snapshot.
     #[error("restore the state from log and snapshot: {reason}")]
     Restore {
-        /// In openraft's words.
+        /// The error message from openraft.
         reason: String,
     },
     /// `initialize` was called on a node that has a log, has voted, or is not among the voters.
     #[error("bootstrap a cluster: {reason}")]
     Initialize {
-        /// In openraft's words.
+        /// The error message from openraft.
         reason: String,
     },
     /// Raft was shut down or failed; [`Raft::failed`](super::Raft::failed) says which.
     #[error("raft has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -88,7 +88,7 @@ pub enum WriteError {
     /// Raft was shut down or failed; whether the write was done is not known.
     #[error("raft has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -109,7 +109,7 @@ pub enum ReadError {
     /// Raft was shut down or failed.
     #[error("raft has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -145,7 +145,7 @@ pub enum MembershipError {
     Behind {
         /// The raft node.
         id: RaftId,
-        /// Last index that it is known to have.
+        /// Last index that the learner is known to have.
         matched: Option<u64>,
         /// The leader's last index.
         last: u64,
@@ -153,13 +153,13 @@ pub enum MembershipError {
     /// The change would leave no voter, or openraft rejects it.
     #[error("invalid change of the raft configuration: {reason}")]
     Refused {
-        /// In openraft's words.
+        /// The error message from openraft.
         reason: String,
     },
     /// Raft was shut down or failed.
     #[error("raft has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -195,7 +195,7 @@ pub enum TransferError {
     /// Raft was shut down or failed.
     #[error("raft has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
@@ -222,7 +222,7 @@ pub enum HandleError {
     /// Raft was shut down or failed.
     #[error("raft has stopped: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }

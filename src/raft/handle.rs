@@ -59,7 +59,8 @@ pub(super) struct Inner {
     published: Arc<Published>,
     book: Arc<AddressBook>,
     leader_changes: watch::Receiver<()>,
-    /// The term whose leadership this node gave away, plus one; 0 for none. See [`lease`].
+    /// One more than the term in which this node transferred leadership; 0 if it never did. See
+    /// [`lease`].
     barred: AtomicU64,
     pub(super) stopping: AtomicBool,
     /// Signals that the log has failed and accepts no more writes.

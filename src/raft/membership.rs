@@ -19,8 +19,8 @@ use super::status::{PeerStatus, Status};
 use super::type_config::{Payload, Peer, TypeConfig};
 use crate::types::RaftId;
 
-/// How many entries a learner may lack and still be promoted. This is what a leader sends in one
-/// message, so a promotion does not wait for a long catch-up.
+/// How many entries a learner may lack and still be promoted. This is as many as a leader sends in
+/// one message, so a promotion does not wait for a long catch-up.
 const PROMOTE_LAG_MAX: u64 = 1024;
 
 type OpenraftError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;

@@ -5,7 +5,7 @@
 //! nothing about membership: [`Raft::initialize`] is called only by the bootstrap protocol, and
 //! peers are added, promoted and removed by the leading agent.
 //!
-//! It does not know sockets or gossip. Messages leave by [`Transport`] and arrive by
+//! This module does not know sockets or gossip. Messages leave by [`Transport`] and arrive by
 //! [`Raft::handle`]. Each names the raft node it is meant for and is refused by any other. The
 //! frame that carries a message also names the cluster id. Together these checks keep a wiped
 //! server from answering for its former self, and the logs of two clusters from mixing.

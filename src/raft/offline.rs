@@ -25,10 +25,10 @@ use crate::types::RaftId;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OfflineError {
-    /// The log.
+    /// The log cannot be read or written.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The snapshots.
+    /// A snapshot cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     /// The log was written by another raft node: somebody mixed up data directories.
@@ -36,9 +36,9 @@ pub enum OfflineError {
     Foreign {
         /// The data directory.
         dir: PathBuf,
-        /// Whose log it is.
+        /// The raft node that owns the log.
         owner: RaftId,
-        /// Whose data directory it is.
+        /// The raft node that owns the data directory.
         own: RaftId,
     },
     /// There is neither a log entry nor a snapshot.
@@ -50,7 +50,7 @@ pub enum OfflineError {
     /// The configuration has no voter, or openraft rejects it.
     #[error("the raft configuration cannot be written: {reason}")]
     Refused {
-        /// In openraft's words.
+        /// The error message from openraft.
         reason: String,
     },
 }
@@ -71,9 +71,9 @@ pub enum Upto {
 pub struct StoredPeer {
     /// The raft node.
     pub id: RaftId,
-    /// The agent that runs it, and where.
+    /// The agent that runs the raft node, and its address.
     pub peer: Peer,
-    /// It votes; else it is a learner.
+    /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
 }
 

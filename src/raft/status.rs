@@ -19,15 +19,15 @@ use crate::types::RaftId;
 /// The role of a raft node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerState {
-    /// It takes entries and has no vote; also a node that belongs to no cluster yet.
+    /// The node takes entries and has no vote; also a node that belongs to no cluster yet.
     Learner,
-    /// It takes entries and votes.
+    /// The node takes entries and votes.
     Follower,
-    /// It stands for election.
+    /// The node stands for election.
     Candidate,
-    /// It leads.
+    /// The node leads.
     Leader,
-    /// It was shut down, or failed.
+    /// The node was shut down, or failed.
     Shutdown,
 }
 
@@ -48,29 +48,29 @@ impl ServerState {
 pub struct Status {
     /// The raft node.
     pub id: RaftId,
-    /// Its role.
+    /// The node's role.
     pub state: ServerState,
-    /// Its term; 0 before it ever gave a vote or heard a leader.
+    /// The node's term; 0 before it ever gave a vote or heard a leader.
     pub term: u64,
     /// The known leader of its term. `None` once the leader has been silent, or without a quorum,
     /// for four leases.
     pub leader: Option<(RaftId, Peer)>,
-    /// Index and term of its last log entry; none while there is none. The first index is 0.
+    /// Index and term of the node's last log entry; none while there is none. The first index is 0.
     pub last_log: Option<(u64, u64)>,
-    /// Index up to which it knows entries to be committed.
+    /// Index up to which the node knows entries to be committed.
     pub commit: Option<u64>,
-    /// Index up to which entries are in its state.
+    /// Index up to which entries are in the node's state.
     pub applied: Option<u64>,
-    /// Index and term of the last entry that its snapshot covers.
+    /// Index and term of the last entry that the node's snapshot covers.
     pub snapshot: Option<(u64, u64)>,
     /// The raft configuration in effect, committed or not, sorted by raft id.
     pub peers: Vec<PeerStatus>,
-    /// Index of that configuration.
+    /// The log index of the configuration in `peers`.
     pub membership_index: Option<u64>,
-    /// That configuration is committed.
+    /// Whether the configuration in `peers` is committed.
     pub is_membership_settled: bool,
-    /// Time since it last heard from a leader. Zero on the leader; `None` if it has heard no leader
-    /// since starting.
+    /// Time since the node last heard from a leader. Zero on the leader; `None` if it has heard no
+    /// leader since starting.
     pub last_contact: Option<Duration>,
     /// Why raft has stopped, if it has.
     pub failure: Option<String>,
@@ -81,11 +81,11 @@ pub struct Status {
 pub struct PeerStatus {
     /// The raft node.
     pub id: RaftId,
-    /// The agent that runs it, and where.
+    /// The agent that runs the raft node, and its address.
     pub peer: Peer,
-    /// It votes; else it is a learner.
+    /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
-    /// Last index it is known to have; only the leader knows.
+    /// Last index the node is known to have; only the leader knows.
     pub matched: Option<u64>,
     /// Time since the leader sent the last message that this peer answered. Known only on the
     /// leader.

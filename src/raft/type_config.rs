@@ -20,7 +20,7 @@ pub struct Peer {
     pub node_id: NodeId,
     /// The agent's name, for display only.
     pub name: String,
-    /// Where it takes raft messages; port 8300 by default.
+    /// Where the node takes raft messages; port 8300 by default.
     pub rpc_addr: SocketAddr,
 }
 

@@ -10,9 +10,9 @@ use super::{Conflict, HelloError, Refusal};
 /// Whether a failed request may have run, which tells the caller if a retry is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It was certainly not run. Sending it again, here or elsewhere, is safe.
+    /// The request was certainly not run. Sending it again, here or elsewhere, is safe.
     NotSent,
-    /// It may have run, or may yet run.
+    /// The request may have run, or may yet run.
     Unknown,
     /// The other agent's service answered, with a refusal.
     Answered,
@@ -70,7 +70,7 @@ pub enum RpcError {
         addr: SocketAddr,
         /// `NotSent` if the request was still queued or the listener declined it while stopping.
         outcome: Outcome,
-        /// How it broke.
+        /// How the connection broke.
         source: Arc<io::Error>,
     },
     /// The deadline passed before the answer was there.

@@ -72,11 +72,11 @@ pub(super) enum FrameError {
     /// The claimed length is out of bounds.
     #[error("a frame claims {claimed} bytes, but must have between {least} and {most}")]
     Length {
-        /// As claimed.
+        /// The length that the frame claims.
         claimed: usize,
-        /// A frame without payload.
+        /// The length of a frame without payload.
         least: usize,
-        /// A frame with the largest payload.
+        /// The length of a frame with the largest payload.
         most: usize,
     },
     /// The kind is not known.
@@ -87,13 +87,13 @@ pub(super) enum FrameError {
 /// One frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Frame {
-    /// What it is.
+    /// What the frame is.
     pub(super) kind: Kind,
-    /// Which request it belongs to.
+    /// Which request the frame belongs to.
     pub(super) id: u64,
     /// The sender's cluster, if it has joined one.
     pub(super) cluster: Option<ClusterId>,
-    /// What it carries.
+    /// What the frame carries.
     pub(super) payload: Bytes,
 }
 

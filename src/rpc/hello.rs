@@ -35,7 +35,7 @@ pub enum HelloError {
     /// The other agent speaks another version of the protocol.
     #[error("it speaks version {theirs} of the protocol, this agent version {VERSION}")]
     Version {
-        /// The other side's.
+        /// The other agent's protocol version.
         theirs: u16,
     },
     /// The hello is invalid.
@@ -50,7 +50,7 @@ pub enum HelloError {
     /// The hello did not arrive in time.
     #[error("the handshake timed out")]
     Slow,
-    /// The two do not agree about TLS.
+    /// The two agents do not agree about TLS.
     #[error("{0}")]
     Tls(Fault),
 }
@@ -112,7 +112,7 @@ pub(super) async fn first(from: &mut (impl AsyncRead + Unpin)) -> Result<u8, Hel
 ///
 /// # Errors
 ///
-/// Any except `Slow`, because the caller enforces the deadline.
+/// Any `HelloError` except `Slow`, because the caller enforces the deadline.
 pub(super) async fn receive(
     first: u8,
     from: &mut (impl AsyncRead + Unpin),

@@ -20,11 +20,11 @@ use crate::types::{ClusterId, Datacenter, NodeId, NodeName, Reason};
 pub struct Party {
     /// The node.
     pub node_id: NodeId,
-    /// Its name.
+    /// The agent's name.
     pub name: NodeName,
-    /// Its datacenter.
+    /// The agent's datacenter.
     pub datacenter: Datacenter,
-    /// Its cluster, if it has joined one.
+    /// The agent's cluster, if it has joined one.
     pub cluster: Option<ClusterId>,
     /// Identifies this run of the agent; 0 if unknown.
     pub generation: u64,
@@ -54,7 +54,8 @@ pub struct Remote {
 pub struct Caller {
     /// The agent at the other end.
     pub remote: Arc<Remote>,
-    /// Its cluster as it sent this request; newer than the hello's.
+    /// The caller's cluster at the time of this request, which may be newer than the one in its
+    /// hello.
     pub cluster: Option<ClusterId>,
     /// Whether the caller may act as a server: it has a server certificate, or none is required.
     pub may_be_server: bool,
@@ -83,7 +84,7 @@ impl fmt::Display for Conflict {
 pub struct Conflicts {
     /// Refusals since the start, of connections and of requests.
     pub count: u64,
-    /// The last one.
+    /// The most recent conflict.
     pub last: Option<Arc<Conflict>>,
 }
 

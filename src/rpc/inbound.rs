@@ -107,12 +107,12 @@ impl<S: Service> Inbound<S> {
         }
     }
 
-    /// Nothing runs and nothing waits to be written.
+    /// Whether no request is running and nothing waits to be written.
     fn is_quiet(&self) -> bool {
         self.running.is_empty() && !self.outbox.has_work()
     }
 
-    /// Another request may be read.
+    /// Whether another request may be read.
     fn has_room(&self) -> bool {
         self.running_bytes < self.door.limits.running_bytes
             && self.outbox.remaining() < self.door.limits.unsent_bytes

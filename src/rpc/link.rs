@@ -42,7 +42,7 @@ pub(super) struct Link<'a> {
     next_id: u64,
     /// The listener takes no more requests.
     is_closing: bool,
-    /// A request was answered.
+    /// Whether a request on this connection has been answered.
     is_proven: bool,
     outbox: Outbox,
 }

@@ -153,7 +153,7 @@ pub(super) struct Door<S> {
     pub(super) service: Arc<S>,
     /// This agent's identity.
     pub(super) identity: Identity,
-    /// The bounds.
+    /// The size, count and time limits.
     pub(super) limits: Limits,
     /// One permit per request that may yet run, over all connections.
     pub(super) running_total: Arc<Semaphore>,

@@ -48,12 +48,12 @@ impl Connection {
         }
     }
 
-    /// Takes no more requests.
+    /// Whether the connection takes no more requests.
     pub(super) fn is_closed(&self) -> bool {
         self.requests.is_closed()
     }
 
-    /// Is a handle on the same task.
+    /// Whether both handles belong to the same connection task.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.requests.same_channel(&other.requests)
     }
@@ -77,7 +77,7 @@ pub(super) struct Dialler {
     pub(super) host: Arc<dyn Host>,
     /// This agent's identity.
     pub(super) identity: Identity,
-    /// The bounds.
+    /// The size, count and time limits.
     pub(super) limits: Limits,
     /// Counts the frames heard.
     pub(super) heard: Arc<AtomicU64>,

@@ -29,7 +29,7 @@ pub(super) async fn let_others_queue(open_requests: usize) {
 pub(super) struct Outbox {
     /// Alternating headers and payloads, none empty. The first may be partly written.
     chunks: VecDeque<Bytes>,
-    /// Sum of their lengths.
+    /// The total length of `chunks`, in bytes.
     bytes: usize,
     /// When bytes were last written, or added to an empty outbox.
     moved: Option<Instant>,

@@ -60,12 +60,12 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// Any except `AddressInUse` and `Bind`; [`RpcError::outcome`] says whether the request may
-    /// have run.
+    /// Any `RpcError` except `AddressInUse` and `Bind`; [`RpcError::outcome`] says whether the
+    /// request may have run.
     ///
     /// # Cancel safety
     ///
-    /// A call that is dropped may have been sent, and may still run over there.
+    /// A call that is dropped may have been sent, and may still run on the other agent.
     pub async fn call(
         &self,
         addr: SocketAddr,

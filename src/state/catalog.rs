@@ -28,12 +28,13 @@ pub(super) struct Catalog {
     details: OrdMap<Key, NodeDetails>,
     #[serde(with = "super::map")]
     services: OrdMap<(Key, Key), ServiceEntry>,
-    /// Service name, node, service id: where the instances of a service are.
+    /// An index of each service's instances. The key is service name, node and service id.
     #[serde(with = "super::map")]
     instances: OrdMap<(Key, Key, Key), ()>,
     #[serde(with = "super::map")]
     checks: OrdMap<(Key, Key), CheckRow>,
-    /// Node, service id, check id; the service id is empty for checks of the node.
+    /// An index of each service's checks. The key is node, service id, check id; the service id is
+    /// empty for checks of the node.
     #[serde(with = "super::map")]
     checks_of: OrdMap<(Key, Key, Key), ()>,
     services_index: u64,
@@ -45,7 +46,7 @@ pub(super) struct Catalog {
 /// Registered details of a node that its record has no fields for.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
-    /// Its address, if it is not an IP address.
+    /// The node's address, if it is not an IP address.
     pub(super) host: Option<String>,
     /// Addresses by name. If empty, they are derived from the node's address.
     pub(super) tagged_addresses: BTreeMap<String, String>,

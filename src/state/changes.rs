@@ -35,16 +35,16 @@ pub(crate) enum Topic {
 /// What a query waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Interest {
-    /// A change of one of these.
+    /// A change of one of these topics.
     Topics(Vec<Topic>),
-    /// A change of any key that begins with this.
+    /// A change of any key that begins with this prefix.
     Below(String),
 }
 
 /// What one or more commands changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
-    /// Unordered; may contain duplicates.
+    /// The changed topics, unordered and possibly with duplicates.
     pub(crate) topics: Vec<Topic>,
     /// Keys that were unlocked because their session ended, each with its lock delay.
     pub(crate) lock_delays: Vec<(Key, Duration)>,

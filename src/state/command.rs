@@ -131,7 +131,7 @@ pub struct Registration {
     pub node: NodeInfo,
     /// Do not update the node if it already exists.
     pub skip_node_update: bool,
-    /// A service on it.
+    /// A service on the node.
     pub service: Option<Service>,
     /// Checks of the node or of its services.
     pub checks: Vec<Check>,
@@ -140,9 +140,9 @@ pub struct Registration {
 /// A node of the catalogue, which need not run an agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its id, if it has one.
+    /// The node's id, if it has one.
     pub id: Option<NodeId>,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
     /// IP address or host name.
     pub address: String,
@@ -153,7 +153,7 @@ pub struct NodeInfo {
     pub tagged_addresses: BTreeMap<String, String>,
     /// Node metadata.
     pub meta: BTreeMap<String, String>,
-    /// Where it runs.
+    /// Where the node runs.
     pub locality: Option<Locality>,
 }
 
@@ -162,9 +162,9 @@ pub struct NodeInfo {
 pub struct Deregistration {
     /// The node's name, case-insensitive.
     pub node: String,
-    /// Only this service of it.
+    /// If set, only this service of the node is removed.
     pub service_id: Option<String>,
-    /// Only this check of it.
+    /// If set, only this check of the node is removed.
     pub check_id: Option<String>,
 }
 
@@ -173,9 +173,9 @@ pub struct Deregistration {
 pub struct NodeRecord {
     /// The node.
     pub id: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
-    /// Where it is reached.
+    /// Where the node is reached.
     pub address: IpAddr,
     /// The datacenter.
     pub datacenter: String,

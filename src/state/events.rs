@@ -17,11 +17,11 @@ pub struct UserEvent {
     pub id: EventId,
     /// The event's name.
     pub name: String,
-    /// What it carries.
+    /// What the event carries.
     pub payload: Bytes,
-    /// Names of the nodes that it is for.
+    /// Names of the nodes that the event is for.
     pub node_filter: String,
-    /// Names of the services whose nodes it is for.
+    /// Names of the services whose nodes the event is for.
     pub service_filter: String,
     /// Tags that these services have.
     pub tag_filter: String,

@@ -13,7 +13,7 @@ use crate::types::NodeId;
 /// The nodes by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Nodes {
-    /// By name in lower case, which is also the order of answers.
+    /// The nodes by name in lower case, which is also the order of answers.
     #[serde(with = "super::map")]
     rows: OrdMap<Key, NodeEntry>,
     /// Raft index of the last change of any node.

@@ -36,7 +36,7 @@ pub enum Query {
     Autopilot,
     /// One node of the catalogue.
     Node {
-        /// Its name, case-insensitive.
+        /// The node's name, case-insensitive.
         name: String,
     },
     /// One key with its lock.
@@ -63,12 +63,12 @@ pub enum Query {
     },
     /// One node with its services and checks.
     NodeItems {
-        /// Its name (case-insensitive) or its id.
+        /// The node's name (case-insensitive) or its id.
         node: String,
     },
-    /// Checks.
+    /// A selection of health checks.
     Checks(ChecksOf),
-    /// Sessions.
+    /// A selection of sessions.
     Sessions(SessionsOf),
     /// Network coordinates.
     Coordinates {
@@ -87,9 +87,9 @@ pub enum Query {
 /// Which checks are asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChecksOf {
-    /// Those of a node and its services.
+    /// The checks of a node and its services.
     Node(String),
-    /// Those of all instances of a service, without those of their nodes.
+    /// The checks of all instances of a service, without those of their nodes.
     Service(String),
     /// The checks in this state; `None` for all checks.
     State(Option<Health>),
@@ -98,11 +98,11 @@ pub enum ChecksOf {
 /// Which sessions are asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionsOf {
-    /// All.
+    /// All sessions.
     All,
-    /// Those that depend on a node.
+    /// The sessions that depend on a node.
     Node(String),
-    /// One.
+    /// The session with this id.
     Id(SessionId),
 }
 
@@ -110,35 +110,35 @@ pub enum SessionsOf {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Answer {
-    /// To `KvGet`.
+    /// The answer to `KvGet`.
     Entry(Option<KvEntry>),
-    /// To `KvList`, sorted by key.
+    /// The answer to `KvList`, sorted by key.
     Entries(Vec<KvEntry>),
-    /// To `KvKeys`, sorted.
+    /// The answer to `KvKeys`, sorted.
     Keys(Vec<String>),
-    /// To `Nodes` (sorted by name) and to `Node` (at most one entry).
+    /// The answer to `Nodes` (sorted by name) and to `Node` (at most one entry).
     Nodes(Vec<NodeEntry>),
-    /// To `Autopilot`; none before the first leader wrote them.
+    /// The answer to `Autopilot`; none before the first leader wrote the settings.
     Autopilot(Option<AutopilotEntry>),
-    /// To `Key` (at most one entry) and to `Tree` (sorted by key).
+    /// The answer to `Key` (at most one entry) and to `Tree` (sorted by key).
     Locked(Vec<LockedEntry>),
-    /// To `CatalogNodes`, sorted by name.
+    /// The answer to `CatalogNodes`, sorted by name.
     CatalogNodes(Vec<CatalogNode>),
-    /// To `Services`, sorted by name.
+    /// The answer to `Services`, sorted by name.
     Services(Vec<ServiceSummary>),
-    /// To `Instances`, sorted by service, node and id.
+    /// The answer to `Instances`, sorted by service, node and id.
     Instances(Vec<Instance>),
-    /// To `NodeItems`; none if there is no such node.
+    /// The answer to `NodeItems`; none if there is no such node.
     NodeItems(Option<NodeItems>),
-    /// To `Checks`, sorted by node and id.
+    /// The answer to `Checks`, sorted by node and id.
     Checks(Vec<CheckEntry>),
-    /// To `Sessions`, sorted by id.
+    /// The answer to `Sessions`, sorted by id.
     Sessions(Vec<SessionEntry>),
-    /// To `Coordinates`, sorted by node.
+    /// The answer to `Coordinates`, sorted by node.
     Coordinates(Vec<(String, Coordinate)>),
-    /// To `Events`, with their raft indexes, the oldest first.
+    /// The answer to `Events`, with their raft indexes, the oldest first.
     Events(Vec<(u64, UserEvent)>),
-    /// For `Txn`.
+    /// The answer to `Txn`.
     Txn(Applied),
 }
 
@@ -147,7 +147,7 @@ pub enum Answer {
 pub struct LockedEntry {
     /// The key's entry.
     pub entry: KvEntry,
-    /// How often it was locked.
+    /// How often the key was locked.
     pub lock_index: u64,
     /// The session that holds its lock.
     pub session: Option<SessionId>,
@@ -158,9 +158,9 @@ pub struct LockedEntry {
 pub struct CatalogNode {
     /// The node.
     pub info: NodeInfo,
-    /// Raft index of the registration that made it.
+    /// Raft index of the registration that made the node.
     pub create_index: u64,
-    /// Raft index of the last registration that changed it.
+    /// Raft index of the last registration that changed the node.
     pub modify_index: u64,
 }
 
@@ -169,35 +169,35 @@ pub struct CatalogNode {
 pub struct ServiceEntry {
     /// What was registered.
     pub service: Arc<Service>,
-    /// Raft index of the registration that made it.
+    /// Raft index of the registration that made the instance.
     pub create_index: u64,
-    /// Raft index of the last registration that changed it.
+    /// Raft index of the last registration that changed the instance.
     pub modify_index: u64,
 }
 
 /// A stored check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckEntry {
-    /// Name of its node.
+    /// Name of the check's node.
     pub node: String,
     /// What was registered.
     pub check: Arc<Check>,
-    /// The service that it belongs to.
+    /// The service that the check belongs to.
     pub service: Option<Arc<Service>>,
-    /// Raft index of the registration that made it.
+    /// Raft index of the registration that made the check.
     pub create_index: u64,
-    /// Raft index of the last registration that changed it.
+    /// Raft index of the last registration that changed the check.
     pub modify_index: u64,
 }
 
 /// A service instance with its node and checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instance {
-    /// Its node.
+    /// The instance's node.
     pub node: Arc<CatalogNode>,
     /// The instance.
     pub service: ServiceEntry,
-    /// Its own checks and those of its node.
+    /// The instance's own checks and those of its node.
     pub checks: Vec<CheckEntry>,
 }
 
@@ -240,7 +240,7 @@ pub struct NodeItems {
 pub struct SessionEntry {
     /// The session as it was created.
     pub session: Session,
-    /// Raft index at which it began.
+    /// Raft index at which the session began.
     pub create_index: u64,
     /// Equal to `create_index`, because sessions do not change.
     pub modify_index: u64,
@@ -251,13 +251,13 @@ pub struct SessionEntry {
 pub struct KvEntry {
     /// The key.
     pub key: String,
-    /// What it holds.
+    /// What the key holds.
     pub value: Bytes,
     /// An opaque number that clients store with the value.
     pub flags: u64,
-    /// Raft index of the write that made it.
+    /// Raft index of the write that made the key.
     pub create_index: u64,
-    /// Raft index of the last write that changed it.
+    /// Raft index of the last write that changed the key.
     pub modify_index: u64,
 }
 
@@ -266,8 +266,8 @@ pub struct KvEntry {
 pub struct NodeEntry {
     /// What was registered.
     pub record: NodeRecord,
-    /// Raft index of the registration that made it.
+    /// Raft index of the registration that made the node.
     pub create_index: u64,
-    /// Raft index of the last registration that changed it.
+    /// Raft index of the last registration that changed the node.
     pub modify_index: u64,
 }

@@ -72,7 +72,7 @@ impl Removals {
         self.rows.keys().copied()
     }
 
-    /// Whether none is noted.
+    /// Whether no removal is recorded.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }

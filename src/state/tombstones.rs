@@ -20,7 +20,7 @@ pub(super) const TOMBSTONES_MAX: usize = 8_192;
 pub(super) struct Tombstones {
     #[serde(with = "super::map")]
     by_key: OrdMap<Key, u64>,
-    /// The highest index among those that were forgotten.
+    /// The highest index among the pruned tombstones.
     forgotten: u64,
 }
 
@@ -40,8 +40,7 @@ impl Tombstones {
         self.by_key.insert(Key::from(prefix), index);
     }
 
-    /// The highest index of a delete below the prefix; 0 if there is none, at least not among
-    /// those remembered.
+    /// The highest index among the remaining tombstones under the prefix; 0 if there are none.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         let indexes = self.below(prefix).map(|(_, index)| *index);
         indexes.max().unwrap_or(0)

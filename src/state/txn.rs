@@ -13,7 +13,7 @@ use crate::types::{Check, Service, SessionId};
 /// One operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnOp {
-    /// On a key, or on all below it.
+    /// An operation on one key, or on all keys under a prefix.
     Kv {
         /// What to do.
         verb: KvVerb,
@@ -28,7 +28,7 @@ pub enum TxnOp {
         /// The session that some verbs need.
         session: Option<SessionId>,
     },
-    /// On a node.
+    /// An operation on a node.
     Node {
         /// What to do.
         verb: TxnVerb,
@@ -37,7 +37,7 @@ pub enum TxnOp {
         /// The modify index that some verbs compare.
         index: u64,
     },
-    /// On an instance of a service.
+    /// An operation on an instance of a service.
     Service {
         /// What to do.
         verb: TxnVerb,
@@ -48,7 +48,7 @@ pub enum TxnOp {
         /// The modify index that some verbs compare.
         index: u64,
     },
-    /// On a check.
+    /// An operation on a check.
     Check {
         /// What to do.
         verb: TxnVerb,
@@ -421,7 +421,7 @@ impl State {
     }
 }
 
-/// An error unless the condition of a write held.
+/// Returns an error unless the condition of a write held.
 fn held(applied: &Applied, mismatch: impl FnOnce() -> String) -> Result<(), String> {
     match applied {
         Applied::Mismatch => Err(mismatch()),

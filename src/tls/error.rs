@@ -7,27 +7,27 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("read the {what} {}: {why}; see whether it is there and this user may read it", path.display())]
     Read {
-        /// What it is for: the setting's name.
+        /// What the file is for: the setting's name.
         what: &'static str,
         /// The file.
         path: PathBuf,
         /// The I/O error.
         why: String,
     },
-    /// It exceeds the size limit.
+    /// The file exceeds the size limit.
     #[error("the {what} {} is larger than {max_bytes} bytes; see whether it is the right file", path.display())]
     Size {
         /// The setting.
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// The bound.
+        /// The size limit, in bytes.
         max_bytes: u64,
     },
-    /// Its content is invalid.
+    /// The file's content is invalid.
     #[error("the {what} {} {why}", path.display())]
     Content {
         /// The setting.

@@ -38,19 +38,19 @@ pub enum Fault {
          this agent's tls block"
     )]
     CallsWithTls,
-    /// We rejected its certificate.
+    /// We rejected the other agent's certificate.
     #[error("its certificate was rejected: {0}")]
     Theirs(String),
-    /// It rejected our certificate.
+    /// The other agent rejected our certificate.
     #[error("it rejected this agent's certificate: {0}")]
     Ours(String),
-    /// It called as a server, with a certificate that is not a server's.
+    /// The other agent called as a server, with a certificate that is not a server's.
     #[error(
         "a server must present a certificate for {0}, but this certificate is for another name; \
          create one with `quorate tls cert create -server`"
     )]
     NotServer(String),
-    /// Anything else.
+    /// Any other failure of the handshake.
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
 }

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::TlsError;
 use crate::host::open_regular;
 
-/// The largest file that is read, in bytes. A bundle of all public CAs is a quarter of it.
+/// The largest file that is read, in bytes. A bundle of all public CAs is a quarter of this size.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The name of a setting, for messages.

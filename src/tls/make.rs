@@ -43,9 +43,9 @@ impl fmt::Debug for Made {
 /// The parameters of a new CA.
 #[derive(Debug, Clone)]
 pub struct Ca {
-    /// Its name.
+    /// The CA's name.
     pub common_name: String,
-    /// How long it is valid, in days.
+    /// How long the CA is valid, in days.
     pub days: u32,
     /// Name constraints: the domains that its certificates must be under. Empty allows any.
     pub domains: Vec<String>,
@@ -54,9 +54,10 @@ pub struct Ca {
 /// The parameters of a new certificate.
 #[derive(Debug, Clone)]
 pub struct Wish {
-    /// Its name, `server.<datacenter>.<domain>` for a server; `localhost` and 127.0.0.1 are added.
+    /// The certificate's name, `server.<datacenter>.<domain>` for a server; `localhost`
+    /// and 127.0.0.1 are added.
     pub name: String,
-    /// How long it is valid, in days.
+    /// How long the certificate is valid, in days.
     pub days: u32,
     /// More DNS names.
     pub dns_names: Vec<String>,
@@ -184,7 +185,7 @@ fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
 
 /// Reads a key in PKCS 8, or a P-256 key in SEC 1, which is what Consul's `tls ca create` writes.
 fn signing_key(pem: &str) -> Option<KeyPair> {
-    /// What PKCS 8 puts before the 121 bytes of such a key: version, algorithm and curve.
+    /// What PKCS 8 puts before the 121 bytes of a P-256 key in SEC 1: version, algorithm and curve.
     const P256: &[u8] = b"\x30\x81\x93\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
                           \x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x04\x79";
     match PrivateSec1KeyDer::from_pem_slice(pem.as_bytes()) {

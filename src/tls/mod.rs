@@ -46,7 +46,7 @@ pub struct Tls {
 }
 
 impl Default for Tls {
-    /// Plain connections both ways.
+    /// Uses plaintext for incoming and outgoing connections.
     fn default() -> Self {
         Self::of(Material::default())
     }

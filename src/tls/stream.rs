@@ -23,7 +23,7 @@ const ALERT_FIRST_BYTE: u8 = 0x15;
 const ALERT: [u8; 7] = [ALERT_FIRST_BYTE, 3, 3, 0, 2, 2, 40];
 /// How long a rejected caller gets to read the reason: a few intercontinental round trips.
 const LINGER: Duration = Duration::from_secs(1);
-/// How many bytes it may send meanwhile: more than a handshake with any certificate.
+/// How many bytes a rejected caller may send meanwhile: more than a handshake with any certificate.
 const LINGER_BYTES: u64 = 64 << 10;
 
 /// An accepted, encrypted connection.

@@ -18,7 +18,7 @@ const KEPT_MAX: usize = 64;
 pub struct Trouble {
     /// The other side: the address dialled, or the one it called from.
     pub addr: SocketAddr,
-    /// The other side called; else it was dialled.
+    /// True for an incoming connection, false for an outgoing one.
     pub is_caller: bool,
     /// What is wrong.
     pub fault: Fault,

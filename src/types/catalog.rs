@@ -20,7 +20,7 @@ pub struct Service {
     pub kind: String,
     /// Labels by which instances are selected.
     pub tags: Vec<String>,
-    /// Where it listens; empty: at the address of its node.
+    /// The address of the instance. If it is empty, the node's address applies.
     pub address: String,
     /// Port, 0 if it has none.
     pub port: u16,
@@ -30,16 +30,16 @@ pub struct Service {
     pub meta: BTreeMap<String, String>,
     /// Other addresses by name, such as `lan` and `wan`.
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
-    /// Its weights in DNS SRV records.
+    /// The instance's weights in DNS SRV records.
     pub weights: Weights,
-    /// Its agent keeps tags that were changed directly in the catalogue instead of overwriting
-    /// them.
+    /// The instance's agent keeps tags that were changed directly in the catalogue instead of
+    /// overwriting them.
     pub enable_tag_override: bool,
     /// Settings of a proxy as JSON; empty if there are none.
     pub proxy: String,
     /// Settings of the service mesh as JSON; empty if there are none.
     pub connect: String,
-    /// Where it runs.
+    /// Where the instance runs.
     pub locality: Option<Locality>,
 }
 
@@ -55,9 +55,9 @@ pub struct ServiceAddress {
 /// An instance's weight in DNS SRV records, depending on its health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Weights {
-    /// While all its checks pass.
+    /// The weight while all checks of the instance pass.
     pub passing: u32,
-    /// While one of them warns.
+    /// The weight while a check of the instance is in the warning state.
     pub warning: u32,
 }
 
@@ -92,7 +92,7 @@ pub struct Check {
     pub notes: String,
     /// The latest output.
     pub output: String,
-    /// The service that it belongs to; empty for a check of the node.
+    /// The service that the check belongs to; empty for a check of the node.
     pub service_id: String,
     /// The type of check, such as `http` or `ttl`; empty if its agent does not say.
     pub kind: String,
@@ -102,7 +102,7 @@ pub struct Check {
     pub timeout: String,
     /// The port on which a proxy exposes the check; 0 if there is none.
     pub exposed_port: u16,
-    /// Its definition as JSON, if it was registered with one; else empty.
+    /// The check's definition as JSON, if it was registered with one; else empty.
     pub definition: String,
 }
 
@@ -113,9 +113,9 @@ pub struct Check {
 pub enum Health {
     /// All is well.
     Passing,
-    /// It serves, and needs attention.
+    /// The service or node works, but needs attention.
     Warning,
-    /// It does not serve. A check that has not run yet counts as such.
+    /// The service or node does not work. A check that has not run yet is also critical.
     #[default]
     Critical,
 }

@@ -24,7 +24,7 @@ const DIGITS_MAX: usize = 20;
 /// Parses a duration. `0` needs no unit, and negative durations are errors.
 ///
 /// # Errors
-/// What is wrong, and how to write it.
+/// A message that says what is wrong, and how to write a duration.
 pub fn parse_unsigned(text: &str) -> Result<Duration, &'static str> {
     let text = text.strip_prefix('+').unwrap_or(text);
     if text == "0" {

@@ -17,9 +17,9 @@ use super::{duration, parse_switch};
 pub struct LooseError {
     /// The field's path, such as `Checks.Interval`.
     pub field: String,
-    /// What it should hold.
+    /// What the field should hold.
     pub expected: &'static str,
-    /// What kind of value it holds.
+    /// What kind of value the field holds.
     pub found: &'static str,
 }
 
@@ -78,7 +78,7 @@ impl Loose {
     /// A string; empty if absent.
     ///
     /// # Errors
-    /// It is a list or an object.
+    /// The field is a list or an object.
     pub fn text(&mut self, name: &str) -> Taken<String> {
         let value = self.take(name).unwrap_or_default();
         text(value).map_err(|value| wrong(&self.path(name), "a text", &value))

@@ -12,20 +12,20 @@ use super::{ClusterId, Datacenter, NodeId, NodeName, RaftId};
 pub struct Announcement {
     /// The member's node id.
     pub node_id: NodeId,
-    /// The name it goes by.
+    /// The name the member goes by.
     pub name: NodeName,
-    /// The datacenter it is in.
+    /// The datacenter the member is in.
     pub datacenter: Datacenter,
     /// The process's start time in milliseconds since the Unix epoch, always higher than in the
     /// previous run. Orders announcements across restarts.
     pub generation: u64,
     /// Counts the changes to the announcement within one run.
     pub version: u64,
-    /// Where its gossip listens, over UDP and TCP.
+    /// Where the member's gossip listens, over UDP and TCP.
     pub gossip_addr: SocketAddr,
     /// Version of the program, such as `0.1.0`.
     pub build: String,
-    /// The cluster it belongs to, if it has joined one.
+    /// The cluster the member belongs to, if it has joined one.
     pub cluster: Option<ClusterId>,
     /// Server or client.
     pub role: Role,
@@ -71,13 +71,13 @@ pub struct ServerRole {
 /// How gossip sees a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum MemberStatus {
-    /// It answers.
+    /// The member answers.
     Alive,
-    /// It said that it is about to leave.
+    /// The member said that it is about to leave.
     Leaving,
-    /// It left, voluntarily or through `force-leave`.
+    /// The member left, voluntarily or through `force-leave`.
     Left,
-    /// It does not answer and did not say that it leaves.
+    /// The member does not answer and did not say that it leaves.
     Failed,
 }
 
@@ -106,8 +106,8 @@ impl MemberStatus {
 /// A member as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its latest announcement, shared between copies of the member list.
+    /// The member's latest announcement, shared between copies of the member list.
     pub says: Arc<Announcement>,
-    /// Its status.
+    /// The member's status.
     pub status: MemberStatus,
 }

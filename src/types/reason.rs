@@ -10,9 +10,9 @@ use std::str::FromStr;
 /// The category of a reason. Each is a section of the page "What the codes mean".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
-    /// Nothing is wrong, or it passes by itself.
+    /// Nothing is wrong, or the condition ends by itself.
     Well,
-    /// Nobody else was found.
+    /// No other agent was found.
     Finding,
     /// Others were found, and one side refuses the other.
     Refused,

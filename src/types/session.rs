@@ -13,11 +13,11 @@ pub struct Session {
     pub id: SessionId,
     /// Name for people; may be empty.
     pub name: String,
-    /// The node that it depends on.
+    /// The node that the session depends on.
     pub node: String,
     /// How long nobody may take its locks after it was ended by a failure.
     pub lock_delay: Duration,
-    /// What becomes of the keys that it locked.
+    /// What becomes of the keys that the session locked.
     pub behavior: SessionBehavior,
     /// The session ends unless it is renewed within this time; `None` if it does not expire.
     pub ttl: Option<Duration>,
@@ -25,17 +25,17 @@ pub struct Session {
     pub ttl_text: String,
     /// Checks of its node that end it when they are critical.
     pub node_checks: Vec<String>,
-    /// Checks of services on its node that do the same.
+    /// Service checks on the session's node that end the session when they are critical.
     pub service_checks: Vec<String>,
 }
 
 /// What becomes of locked keys when their session ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionBehavior {
-    /// They are unlocked and stay.
+    /// The keys are unlocked and stay.
     #[default]
     Release,
-    /// They are deleted.
+    /// The keys are deleted.
     Delete,
 }
 

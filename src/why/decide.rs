@@ -1,4 +1,4 @@
-//! The rules, in the order given in the module documentation.
+//! The rules that choose the reason, in the order given in the module documentation.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -87,7 +87,7 @@ fn ready(facts: &Facts) -> Option<Said> {
     (facts.cluster.is_some() && is_led && facts.is_current).then(|| words::ready(facts))
 }
 
-/// A server that answered this client knows a leader.
+/// Whether a server that answered this client knows a leader.
 fn has_led_server(facts: &Facts) -> bool {
     let told = facts.told.as_ref().and_then(|told| told.as_ref().ok());
     let is_there = !facts.servers.is_empty();

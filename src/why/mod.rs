@@ -80,30 +80,31 @@ impl Said {
 )]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
-    /// It is a server; else a client.
+    /// Whether this agent is a server rather than a client.
     pub is_server: bool,
-    /// The steps of its leave so far, one line each; `None` if it is not leaving.
+    /// The steps of this agent's leave so far, one line each; `None` if it is not leaving.
     pub leaving: Option<Vec<String>>,
-    /// It was taken out of its cluster, for good.
+    /// This agent was taken out of its cluster, for good.
     pub removed: Option<Said>,
-    /// The cluster it is in.
+    /// The cluster this agent is in.
     pub cluster: Option<ClusterId>,
-    /// No other member is alive in its list.
+    /// No other member is alive in this agent's list.
     pub is_alone: bool,
-    /// A server knows a leader.
+    /// Whether this agent is a server that knows a leader.
     pub is_led: bool,
-    /// It has applied what was committed when it came to know its leader, and its node is in the
-    /// catalogue.
+    /// This agent has applied what was committed when it came to know its leader, and its node is
+    /// in the catalogue.
     pub is_current: bool,
     /// The last refusal of this agent by others.
     pub refusal: Option<Said>,
-    /// It is in no cluster and has found two.
+    /// This agent is in no cluster and has found two.
     pub ambiguity: Option<Said>,
-    /// Agents that it recently refused because of their id, name or datacenter, without duplicates.
+    /// Agents that this agent recently refused because of their id, name or datacenter, without
+    /// duplicates.
     pub strangers: Vec<Said>,
     /// How many more servers `bootstrap_expect` requires.
     pub lacking: usize,
-    /// Agents with another gossip key, or none, contacted it recently.
+    /// Agents with another gossip key, or none, contacted this agent recently.
     pub is_called_with_another_key: bool,
     /// A TLS mismatch on an outgoing connection to a server.
     pub tls_called: Option<Said>,
@@ -135,20 +136,20 @@ pub struct Facts {
 /// A voter of this server's cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Voter {
-    /// Its name.
+    /// The voter's name.
     pub name: String,
-    /// Where it is, as raft knows it.
+    /// Where the voter is, as raft knows it.
     pub ip: IpAddr,
-    /// It is alive in gossip.
+    /// The voter is alive in gossip.
     pub is_alive: bool,
 }
 
 /// The reason that a server reported to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
-    /// Its address.
+    /// The server's address.
     pub by: String,
-    /// Its reason.
+    /// The server's reason.
     pub said: Said,
 }
 
@@ -172,38 +173,38 @@ impl Told {
 pub struct Source {
     /// What the operator wrote, secrets masked.
     pub name: String,
-    /// What it is doing.
+    /// What the source is doing.
     pub doing: Doing,
     /// Attempts in this round.
     pub attempt: u32,
     /// How long the current attempt has been running; `None` between attempts.
     pub busy_for: Option<Duration>,
-    /// Why its last attempt failed, if it did.
+    /// Why the source's last attempt failed, if it did.
     pub failure: Option<Reason>,
     /// The last error, in full; empty if there was none, or if the reason says it all.
     pub error: String,
-    /// Addresses that answered and refused, at its last attempt.
+    /// Addresses that answered and refused, at the source's last attempt.
     pub refused: Vec<Refused>,
-    /// How long ago its last attempt failed.
+    /// How long ago the source's last attempt failed.
     pub failed_ago: Option<Duration>,
     /// When the next attempt begins.
     pub next_in: Option<Duration>,
-    /// What it listed when it last gave an answer; none if it never did.
+    /// What the source listed when it last gave an answer; none if it never did.
     pub listing: Option<Listing>,
 }
 
 /// The last good answer of a source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// How many addresses it listed, this agent's own among them.
+    /// How many addresses the source listed, this agent's own among them.
     pub count: usize,
     /// The answer was complete.
     pub is_complete: bool,
     /// Parts that could not be read.
     pub gaps: Vec<Gap>,
-    /// The first of the addresses.
+    /// The first addresses of the answer.
     pub addresses: Vec<String>,
-    /// How long ago that was.
+    /// How long ago the source gave this answer.
     pub ago: Duration,
 }
 
@@ -223,41 +224,41 @@ pub struct Gap {
 pub struct Founding {
     /// How many servers are needed; `None` if this server has no `bootstrap_expect`.
     pub expect: Option<u32>,
-    /// Names of the servers that are ready for it, this one among them.
+    /// Names of the servers that are ready to bootstrap, including this server.
     pub here: Vec<String>,
-    /// The servers, addresses and sources that must answer before it can continue.
+    /// The servers, addresses and sources that must answer before the bootstrap can continue.
     pub silent: Vec<String>,
-    /// The server that proposes it, or is about to.
+    /// The server that proposes the bootstrap, or is about to.
     pub proposer: Option<String>,
-    /// The cluster that it would be, once it has an id.
+    /// The id of the proposed cluster, once there is one.
     pub cluster: Option<ClusterId>,
 }
 
 /// The reason that one server reports, or why it could not be asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerWord {
-    /// Its name.
+    /// The server's name.
     pub name: String,
-    /// Its node id.
+    /// The server's node id.
     pub node_id: NodeId,
-    /// Where it was asked.
+    /// Where the server was asked.
     pub address: SocketAddr,
-    /// Its reason, or the error of the request.
+    /// The server's reason, or the error of the request.
     pub said: Result<Said, String>,
 }
 
 /// What a source is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doing {
-    /// It is being asked for addresses.
+    /// The source is being asked for addresses.
     Resolving,
-    /// Its addresses are being tried.
+    /// The source's addresses are being tried.
     Joining,
-    /// It waits for its next attempt.
+    /// The source waits for its next attempt.
     Waiting,
-    /// It found other agents, or is not needed now.
+    /// The source found other agents, or is not needed now.
     Resting,
-    /// It is not retried until the agent restarts or joins through another source.
+    /// The source is not retried until the agent restarts or joins through another source.
     Ended,
 }
 
@@ -284,7 +285,7 @@ impl Doing {
 pub struct Refused {
     /// The address.
     pub address: String,
-    /// Why.
+    /// The cause.
     pub reason: Reason,
     /// The error, in full.
     pub error: String,

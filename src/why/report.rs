@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Founding, Said, Source};
 use crate::types::Reason;
 
-/// The answer to "why?".
+/// The answer to why the agent is or is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// The reason in words.
@@ -16,11 +16,11 @@ pub struct Report {
     pub since_ms: u64,
     /// The agent is in a cluster.
     pub is_formed: bool,
-    /// Its main loop has run recently.
+    /// The agent's main loop has run recently.
     pub is_live: bool,
     /// The sources of addresses.
     pub sources: Vec<Source>,
-    /// The bootstrap that it waits for; none on a client, and once there is a cluster.
+    /// The bootstrap that the agent waits for; none on a client, and once there is a cluster.
     pub founding: Option<Founding>,
 }
 

@@ -62,7 +62,7 @@ pub(super) fn besides(mut said: Said, note: &str) -> Said {
     said
 }
 
-/// The agent is leaving and has completed these steps.
+/// The message when the agent is leaving and has completed these steps.
 pub(super) fn leaving(stages: &[String]) -> Said {
     let mut said = Said::plain(Reason::Leaving);
     if !stages.is_empty() {
@@ -71,7 +71,7 @@ pub(super) fn leaving(stages: &[String]) -> Said {
     said
 }
 
-/// The agent is in a cluster without a leader.
+/// The message when the agent is in a cluster without a leader.
 pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
     let told: Vec<String> = voters
         .iter()
@@ -97,7 +97,7 @@ pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
     }
 }
 
-/// The agent is in a cluster with a leader and is still catching up.
+/// The message when the agent is in a cluster with a leader and is still catching up.
 pub(super) fn formed(cluster: ClusterId) -> Said {
     Said {
         reason: Reason::Formed,
@@ -106,7 +106,7 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
     }
 }
 
-/// The agent serves.
+/// The message when the agent serves.
 pub(super) fn ready(facts: &Facts) -> Said {
     let line = match facts.cluster {
         Some(cluster) => format!("in cluster {cluster}"),
@@ -119,7 +119,7 @@ pub(super) fn ready(facts: &Facts) -> Said {
     }
 }
 
-/// Other servers cannot reach this server's port.
+/// The message when other servers cannot reach this server's port.
 pub(super) fn port_unreached(not_calling: &[String]) -> Said {
     Said {
         reason: Reason::PortUnreached,
@@ -139,7 +139,8 @@ pub(super) fn told(told: &Told) -> Said {
     }
 }
 
-/// A client knows no server that is alive, but perhaps some that were.
+/// The message when a client knows no live server. `gone` lists the servers that are no longer
+/// alive.
 pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
     let mut said = Said::plain(Reason::NoServers);
     if !gone.is_empty() {
@@ -153,7 +154,7 @@ pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
     said
 }
 
-/// No server answered a client.
+/// The message when no server answered a client.
 pub(super) fn servers_silent(servers: &[String], error: &str) -> Said {
     Said {
         reason: Reason::ServersSilent,

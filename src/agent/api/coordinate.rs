@@ -25,15 +25,16 @@ const INTERVAL: Duration = Duration::from_secs(15);
 /// The longest time between two comparisons. Chosen: a real move is still published within minutes.
 const INTERVAL_MAX: Duration = Duration::from_mins(4);
 
-/// Each member adds a random part of this time, so that a cluster of any size compares at most eight
-/// coordinates per second on average.
+/// For each member of the cluster, a random part of this time is added to the interval, so that a
+/// cluster of any size compares at most eight coordinates per second on average.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
-/// A smaller move is not written, in seconds. Chosen: above the jitter of a local network, and below
-/// the round trip between two availability zones.
+/// A coordinate that has moved by less than this many seconds is not written. Chosen: above the
+/// jitter of a local network, and below the round trip between two availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 
-/// Nor is a move below this share of the distance from the origin: slow links have more jitter.
+/// A move is also ignored if it is below this share of the coordinate's distance from the origin,
+/// because slow links have more jitter.
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.

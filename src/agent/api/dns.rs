@@ -17,8 +17,8 @@ use crate::dns::{Catalog, Found, Ports};
 use crate::http::{Consistency, Node as _, Read};
 use crate::state::{Answer, Query, State};
 
-/// How many services are kept ready for answers. Chosen: most clusters have fewer. Beyond it, the
-/// cache starts over.
+/// How many services have their answers cached. Chosen: most clusters have fewer. Beyond this
+/// number, the cache starts over.
 const SERVICES_MAX: usize = 1_024;
 
 /// Answers DNS queries until the agent stops. Returns the first listening address.
@@ -94,7 +94,7 @@ type Cached = (u64, Arc<Answer>);
 /// change rarely.
 #[derive(Default)]
 struct Ready {
-    /// By the name of the service.
+    /// The cached answers, by service name.
     services: Mutex<HashMap<String, Cached>>,
 }
 

@@ -91,7 +91,7 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<Opened>, Agen
 }
 
 /// Opens a unix socket. A file that an earlier run left behind is replaced. A socket that another
-/// process serves, or a file that isn't a socket, is not.
+/// process serves, or a file that isn't a socket, is left alone.
 async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener> {
     if let Ok(found) = fs::symlink_metadata(path) {
         if !found.file_type().is_socket() {

@@ -53,7 +53,7 @@ impl Node for AgentNode {
     fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
         async {
             // A program that sees a leader may expect this node in the catalogue, so no leader is
-            // reported before that.
+            // reported until the node is registered.
             let is_listed = *self.parts.registered.borrow();
             let leader = self.parts.router.ask(call::leader()).await?;
             Ok(leader.filter(|_| is_listed))

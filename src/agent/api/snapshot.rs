@@ -14,7 +14,7 @@ use crate::http::{Consistency, NodeError, SnapshotDownload};
 /// Time limit for one chunk. Chosen: the first one waits until the largest state is compressed.
 const CHUNK_WITHIN: Duration = Duration::from_mins(2);
 
-/// Lets a server take a snapshot.
+/// Asks a server to take a snapshot.
 pub(super) async fn save(
     parts: Arc<Parts>,
     consistency: Consistency,

@@ -45,7 +45,7 @@ pub(crate) async fn follow(raft: Raft, view: watch::Sender<RaftView>) {
     }
 }
 
-/// Waits until the view is as wanted. Returns false if raft ends first.
+/// Waits until the view meets the caller's condition. Returns false if raft ends first.
 pub(crate) async fn until(
     view: &mut watch::Receiver<RaftView>,
     is_wanted: impl FnMut(&RaftView) -> bool,

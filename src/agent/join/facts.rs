@@ -1,5 +1,5 @@
-//! Facts that the driver reads without asking anybody: living members, members that left, and
-//! whether there is a leader.
+//! Facts that the join driver reads locally: living members, members that left, and whether there
+//! is a leader.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -77,7 +77,7 @@ impl JoinDriver {
         }
     }
 
-    /// When the time without a leader will be too long.
+    /// The time at which the agent will have been without a leader for too long.
     pub(super) fn leader_due(&self) -> Option<Instant> {
         self.leaderless.map(|since| since + LEADERLESS)
     }
@@ -103,7 +103,7 @@ impl JoinDriver {
         }
     }
 
-    /// The server that this client uses reports that there is no leader: the cluster may be
+    /// Whether the server that this client uses reports that there is no leader: the cluster may be
     /// elsewhere.
     fn is_told_of_no_leader(&self) -> bool {
         let word = self.told.borrow();

@@ -1,9 +1,9 @@
 //! Watches join sources that are files, so that a change takes effect at once and not with the next
 //! attempt.
 //!
-//! It reads the files again and again instead of using the system's notifications: a list may be on
-//! a network disk, behind a symbolic link that is replaced, or in a folder that does not exist yet,
-//! and none of these is reported.
+//! This module reads the files again and again instead of using the system's notifications: a list
+//! may be on a network disk, behind a symbolic link that is replaced, or in a folder that does not
+//! exist yet, and none of these is reported.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::join::SourceId;
 /// size takes a tenth of a millisecond.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// Reading takes at most this fraction of the time, however long the list is.
+/// Reading takes at most `1 / SHARE` of the time, however long the file is.
 const SHARE: u32 = 20;
 
 /// The result of reading one source, and how long it took.
@@ -35,7 +35,7 @@ struct Look {
 /// The join sources that are files.
 pub(super) struct Files {
     lookup: Lookup,
-    /// The content of each at its last attempt; `None` before the first answer.
+    /// The content of each source at its last attempt; `None` before the first answer.
     said: BTreeMap<SourceId, Option<Text>>,
     looks: FuturesUnordered<BoxFuture<'static, Look>>,
 }
@@ -61,8 +61,8 @@ impl Files {
         }
     }
 
-    /// Returns the next source whose content differs from its last attempt, again and again until
-    /// the source is asked. Never returns if no source is a file.
+    /// Returns the next source whose content differs from its last attempt. The same source is
+    /// returned until it is queried again. Never returns if no source is a file.
     ///
     /// # Cancel safety
     /// Nothing is lost.

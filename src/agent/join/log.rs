@@ -93,7 +93,7 @@ pub(crate) fn failures(report: &JoinReport) -> String {
     lines.join("; ")
 }
 
-/// What to write instead, if the port is one of Consul's other ports.
+/// A hint about the correct port, if the address has one of Consul's other ports.
 fn hint(addr: SocketAddr) -> String {
     let whose = match addr.port() {
         8300 => "the port for requests to servers",

@@ -1,5 +1,5 @@
-//! Decides when the members' addresses are written to disk for the next start. `remember` decides
-//! which.
+//! Decides when the members' addresses are written to disk for the next start. The module
+//! `remember` chooses the addresses.
 //!
 //! Changes of servers are written at once, since the next start needs a server. Other members can
 //! wait: when hundreds of agents start together, each of them learns of new members many times a

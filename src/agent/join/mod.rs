@@ -1,7 +1,7 @@
 //! Carries out what the join engine asks for, and reports the results to it.
 //!
-//! It decides nothing: [`join::Engine`](crate::join::Engine) does. It adds input and output, the
-//! random part of each pause, and the log.
+//! This module decides nothing: [`join::Engine`](crate::join::Engine) does. It adds input and
+//! output, the random part of each pause, and the log.
 
 mod facts;
 mod files;
@@ -66,7 +66,7 @@ pub(crate) struct Inputs {
     pub(crate) end: mpsc::Sender<End>,
 }
 
-/// The result of a task, with details for people.
+/// The result of a task, with details for the log and the status report.
 struct Done {
     event: Event,
     detail: Option<(SourceId, Detail)>,
@@ -81,7 +81,7 @@ struct Detail {
     refused: Option<Vec<Refused>>,
     /// The part of a successful answer that is shown.
     listing: Option<Listing>,
-    /// The source's own text, before names were resolved.
+    /// The hosts and ports that the source listed, before names were resolved.
     text: Option<Text>,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,

@@ -3,7 +3,8 @@
 //!
 //! The pauses grow to spare cloud APIs and busy servers, but an agent should not wait for half a
 //! minute after the servers are back. So while it pauses, it tries to connect to the addresses that
-//! gave no connection. Addresses that refused the join are not tried: there the pause stays.
+//! gave no connection. Addresses that refused the join are not tried: they do not shorten the
+//! pause.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

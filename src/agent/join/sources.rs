@@ -50,7 +50,7 @@ impl Sources {
         self
     }
 
-    /// The evidence before any source was asked: each of them may still list a server.
+    /// What the bootstrap knows before any source was asked: each of them may still list a server.
     pub(crate) fn untold(&self) -> Evidence {
         let configured = self
             .entries

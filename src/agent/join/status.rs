@@ -1,7 +1,7 @@
 //! The state of each join source, as `/v1/agent/why` shows it: last error, refusals, next attempt.
 //!
-//! It decides nothing. The engine knows what a source is doing; this module adds the texts and
-//! times.
+//! This module decides nothing. The engine knows what a source is doing; this module adds the texts
+//! and times.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -130,7 +130,7 @@ fn failure(unresolved: &Unresolved) -> Failure {
     Failure { reason, retry }
 }
 
-/// Joins every address, except the spared ones, which count as reached.
+/// Joins the addresses. Those that are to be spared are skipped and count as reached.
 pub(super) async fn join(
     gossip: Gossip,
     source: SourceId,

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::agent::running::reload::Settings;
 
-/// Time between two polls. Consul collects changes for as long.
+/// Time between two polls. Consul collects changes for the same length of time.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Inode, size, and time of the last change (seconds, nanoseconds) of each file.

@@ -145,7 +145,7 @@ pub(super) fn raft_view(
     seen
 }
 
-/// Fills the table of peers.
+/// Starts the task that probes other servers and fills the table of peers.
 pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
     match parts.raft.clone() {
         Some(raft) => tasks.spawn("prober", prober.run_server(raft, parts.membership.watch())),
@@ -153,7 +153,7 @@ pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
     }
 }
 
-/// Finds out why the agent does not serve.
+/// Starts the task that finds out why the agent does not serve.
 pub(super) fn why(parts: &Parts, tasks: &Tasks, teller: Teller) {
     let inputs = why::Inputs {
         why: parts.why.clone(),
@@ -171,7 +171,7 @@ pub(super) fn why(parts: &Parts, tasks: &Tasks, teller: Teller) {
     tasks.spawn("why", why::run(inputs, teller));
 }
 
-/// Joins other agents.
+/// Starts the task that joins other agents.
 pub(super) fn join(
     parts: &Parts,
     tasks: &Tasks,

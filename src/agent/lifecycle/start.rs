@@ -46,7 +46,7 @@ pub(crate) struct Ground {
     pub(crate) membership: Arc<Membership>,
     pub(crate) identity: Identity,
     pub(crate) pool: Pool,
-    /// Which process may speak for each node id.
+    /// Which process is the current one for each node id.
     pub(crate) lives: Lives,
     /// The cluster id on disk from an earlier run.
     pub(crate) former: Option<ClusterId>,

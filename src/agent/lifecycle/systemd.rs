@@ -18,8 +18,8 @@ use tracing::debug;
 
 use crate::agent::why::Why;
 
-/// Pause before a message is repeated that the manager did not take. Chosen: a busy manager reads
-/// on within a second, and an agent's start is not delayed for longer.
+/// Pause before a message is repeated that the manager did not take. Chosen: a busy manager resumes
+/// reading within a second, and an agent's start is not delayed for longer.
 const SAY_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// How many messages may wait for a manager that does not read. Beyond it, the oldest are dropped.
 const OWED_MAX: usize = 32;
@@ -66,14 +66,14 @@ impl Manager {
         let limit = number("WATCHDOG_USEC").filter(|limit| is_ours && *limit > 0);
         Self {
             to,
-            // Half of the limit, as `sd_watchdog_enabled(3)` recommends.
+            // Half of the watchdog's timeout, as `sd_watchdog_enabled(3)` recommends.
             feed_every: limit.map(|limit| Duration::from_micros(limit.div_ceil(2))),
             owed: Mutex::default(),
             owes: Notify::new(),
         }
     }
 
-    /// The agent's API answers.
+    /// Tells the service manager that the agent's API answers.
     pub(crate) fn started(&self) {
         self.tell("READY=1".to_owned());
     }
@@ -110,7 +110,7 @@ impl Manager {
         loop {
             feed.tick().await;
             if why.is_live() {
-                // The next one comes soon, so a lost one is not repeated.
+                // The next watchdog message comes soon, so a lost one is not repeated.
                 let _taken = self.send("WATCHDOG=1");
             }
         }
@@ -128,19 +128,19 @@ impl Manager {
         }
     }
 
-    /// A reload has started.
+    /// Tells the service manager that a reload has started.
     pub(crate) fn reloading(&self) {
         let now = clock_gettime(ClockId::Monotonic);
         let micros = i128::from(now.tv_sec) * 1_000_000 + i128::from(now.tv_nsec) / 1_000;
         self.tell(format!("RELOADING=1\nMONOTONIC_USEC={micros}"));
     }
 
-    /// The reload is over, with or without changes.
+    /// Tells the service manager that the reload is over, with or without changes.
     pub(crate) fn reloaded(&self) {
         self.tell("READY=1".to_owned());
     }
 
-    /// The agent is about to end.
+    /// Tells the service manager that the agent is about to end.
     pub(crate) fn stopping(&self, why: &str) {
         self.tell(format!("STOPPING=1\nSTATUS={}", one_line(why)));
     }

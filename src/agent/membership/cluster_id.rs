@@ -49,7 +49,7 @@ impl Membership {
         self.cluster.subscribe()
     }
 
-    /// Enters a cluster: first on disk, then for all messages.
+    /// Enters a cluster: writes its id to disk first, then uses the id in all messages.
     ///
     /// # Errors
     /// If the disk write fails; nothing has changed then.

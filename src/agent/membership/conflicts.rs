@@ -1,6 +1,6 @@
 //! Reads from gossip's conflicts why this agent cannot enter a cluster.
 //!
-//! It does not decide who is refused: gossip does.
+//! This module does not decide which agent is refused: gossip does.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,8 +24,8 @@ pub(crate) const FRESH: Duration = Duration::from_secs(90);
 /// disappear within 10 s of its cause.
 const STRANGER_FRESH: Duration = Duration::from_secs(10);
 
-/// The same for an agent that was refused repeatedly. Chosen: it tries again within the longest
-/// interval, 30 s by default.
+/// How long an agent that was refused repeatedly is assumed to be still running. Chosen: it tries
+/// again within the longest interval, 30 s by default.
 const STRANGER_FRESH_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Chosen: an agent that needs a server
@@ -37,7 +37,7 @@ const TLS_FRESH: Duration = Duration::from_secs(20);
 /// and 3 s, and a source that is silent for longer must not keep a new server out.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Why the other agents refuse this one: the last refusal of its node id or name.
+/// Why the other agents refuse this agent: the last refusal of its node id or name.
 pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     let own = gossip.own().node_id;
     if !is_alone(&gossip.members(), own) {
@@ -124,8 +124,8 @@ pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     gossip.open();
 }
 
-/// The last TLS error, if it is recent. `is_caller` chooses between agents that called this one and
-/// those that it called.
+/// The last TLS error, if it is recent. `is_caller` chooses between incoming and outgoing
+/// connections.
 pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
     let last = troubles.iter().find(|one| one.is_caller == is_caller)?;

@@ -29,7 +29,7 @@ pub(crate) async fn run(
     let own = gossip.own().node_id;
     let mut asked_all = None;
     loop {
-        // Copy the list: gossip waits while it is borrowed, and is asked below.
+        // Copy the list, because borrowing it blocks gossip, and the code below calls gossip.
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let is_alone = is_alone(&members.borrow_and_update(), own);
         if evidence.borrow_and_update().is_first_round_over {

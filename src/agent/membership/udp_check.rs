@@ -8,8 +8,8 @@ use tracing::warn;
 
 use crate::gossip::{Counters, Gossip};
 
-/// How often the counters are compared. Chosen: a member asks another one every second, and gets an
-/// answer.
+/// How often the counters are compared. Chosen: a member probes another member every second, and
+/// gets an answer.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// After this many comparisons without a datagram, the warning is logged. Chosen: short losses are
 /// over by then.

@@ -80,8 +80,8 @@ impl Peers {
         work(table, now)
     }
 
-    /// Has these probes sent at once. Returns when their results are in the table, or the agent
-    /// stops.
+    /// Asks the probing task to send these probes at once. Returns when their results are in the
+    /// table, or the agent stops.
     pub(crate) async fn probe(&self, probes: Vec<Probe>) {
         let (done, finished) = oneshot::channel();
         if self.batches.send((probes, done)).await.is_ok() {
@@ -110,12 +110,13 @@ impl Peers {
         answered
     }
 
-    /// On a client, the reason that the servers give.
+    /// On a client, watches what the servers report about whether and why the cluster does not
+    /// serve.
     pub(crate) fn reason(&self) -> watch::Receiver<ServerReason> {
         self.reason.subscribe()
     }
 
-    /// Returns once another server reports that an operator has removed this one.
+    /// Returns once another server reports that an operator has removed this server.
     pub(crate) async fn removed(&self) -> Option<RemovalEntry> {
         let mut removal = self.removal.subscribe();
         removal.wait_for(Option::is_some).await.ok()?.clone()

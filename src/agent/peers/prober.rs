@@ -23,7 +23,7 @@ use crate::types::{ClusterId, RaftId};
 /// How long a server may take to answer. Chosen: a hundred round trips within a datacenter, and a
 /// busy disk.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Time between the rounds of a server. The rules of the table assume it.
+/// Time between the probe rounds of a server. The timeouts in the table of peers assume this value.
 const SERVER_EVERY: Duration = Duration::from_secs(1);
 /// Pause of a client while the cluster serves. Chosen: a client must show a lost leader within
 /// seconds, and a hundred clients must not burden a server.
@@ -33,10 +33,10 @@ const CLIENT_RETRY: Duration = Duration::from_millis(250);
 /// How many servers a client probes if the first is silent or has no leader. Chosen: if two of five
 /// servers are down, at least one of three answers.
 const CLIENT_TRIES: usize = 3;
-/// A client probes and ranks all servers after this time and a random half of it, as in Consul.
+/// A client probes and ranks all servers after this time plus up to 50% jitter, as in Consul.
 const RANK_EVERY: Duration = Duration::from_mins(2);
-/// After servers were added or removed, it does so at a random moment within this time. Chosen: a
-/// new server soon gets its share of clients, but not all at once.
+/// After servers were added or removed, a client ranks the servers again at a random moment within
+/// this time. Chosen: a new server soon gets its share of clients, but not all at once.
 const RANK_WITHIN: Duration = Duration::from_secs(5);
 
 /// The probing task before it runs.

@@ -39,7 +39,7 @@ pub(crate) enum Stale {
 }
 
 impl Lives {
-    /// Knows no member yet; `own` is the generation of this process.
+    /// Starts without a member list; `own` is the generation of this process.
     pub(crate) fn new(own: u64) -> Self {
         Self {
             own,

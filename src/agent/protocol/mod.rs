@@ -24,7 +24,7 @@ use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId};
 use crate::why::Said;
 
-/// Longest wait of a blocking read: ten minutes, and a random part of a sixteenth.
+/// Longest wait of a blocking read: ten minutes plus up to one sixteenth as jitter.
 const WAIT_MAX: Duration = Duration::from_secs(640);
 
 /// A request to a server.
@@ -65,7 +65,7 @@ pub(crate) enum Request {
     Why,
     /// Asks for server health. Only the leader knows it.
     Autopilot,
-    /// Renews a session. Only the leader keeps the times.
+    /// Renews a session. Only the leader tracks when sessions expire.
     RenewSession(SessionId),
     /// Takes a snapshot for a backup.
     SaveSnapshot(Consistency),
@@ -149,37 +149,37 @@ pub(crate) struct Envelope {
 /// The answer, one variant for each kind of request.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Response {
-    /// For `Raft`.
+    /// The answer to `Raft`.
     Raft(RaftAnswer),
-    /// For `Founding`.
+    /// The answer to `Founding`.
     Founding(bootstrap::Answer),
-    /// For `Write`.
+    /// The answer to `Write`.
     Written(Applied),
-    /// For `Read`.
+    /// The answer to `Read`.
     Found(Found),
-    /// For `Leader`.
+    /// The answer to `Leader`.
     Leader(Option<SocketAddr>),
-    /// For `Peers`.
+    /// The answer to `Peers`.
     Peers(Vec<SocketAddr>),
-    /// For `RaftConfiguration`.
+    /// The answer to `RaftConfiguration`.
     RaftConfiguration(RaftConfiguration),
     /// The request needs the leader, and this server is not the leader. Nothing was done.
     NotLeader,
     /// The request was refused or failed.
     Failed(NodeError),
-    /// For `RemovePeer`, `RemoveServer` and `TransferLeader`.
+    /// The answer to `RemovePeer`, `RemoveServer` and `TransferLeader`.
     Changed,
-    /// For `Removal`: the record of the removal, if this server was removed.
+    /// The answer to `Removal`: the record of the removal, if this server was removed.
     Removal(Option<RemovalEntry>),
-    /// For `Why`.
+    /// The answer to `Why`.
     Why(WireReason),
-    /// For `Autopilot`.
+    /// The answer to `Autopilot`.
     Autopilot(AutopilotReport),
-    /// For `RenewSession`; `None` if there is no such session.
+    /// The answer to `RenewSession`; `None` if there is no such session.
     Session(Option<SessionEntry>),
-    /// For `SaveSnapshot`: the server that holds the snapshot, and its id there.
+    /// The answer to `SaveSnapshot`: the server that holds the snapshot, and its id there.
     Snapshot(SocketAddr, u64, SavedSnapshot),
-    /// For `SnapshotChunk`; empty after the last one.
+    /// The answer to `SnapshotChunk`; empty after the last one.
     SnapshotChunk(Bytes),
 }
 

@@ -20,9 +20,9 @@ use crate::types::RaftId;
 #[derive(Debug)]
 pub(crate) struct RpcTransport {
     pub(crate) pool: Pool,
-    /// The cluster for which raft may speak, from the bootstrap record.
+    /// The cluster that outgoing raft messages name, from the bootstrap record.
     pub(crate) speech: watch::Receiver<Option<Speech>>,
-    /// Decides whose answers are accepted.
+    /// Decides which process's answers are accepted for each raft id.
     pub(crate) lives: Lives,
 }
 

@@ -260,7 +260,8 @@ impl Local {
     }
 
     async fn barrier(&self, barrier: Freshness) -> Result<(), Response> {
-        // Raft would say the same, after a message to its task and back.
+        // Answer directly on a follower: raft would give the same answer, but only after a round
+        // trip to its task.
         if self.raft.contact().state == ServerState::Follower {
             return Err(Response::NotLeader);
         }

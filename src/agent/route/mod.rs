@@ -63,7 +63,7 @@ enum Try {
 }
 
 impl Router {
-    /// On a server with its own raft node, on a client without.
+    /// Creates a router. A server passes its own raft node; a client has none.
     pub(crate) fn new(
         gossip: Gossip,
         pool: Pool,
@@ -260,8 +260,8 @@ impl Router {
             Err(error) => return Try::Fatal(NodeError::Failed(error.to_string())),
         };
         // The receiver holds the request as long as this agent does. The extra time lets its error
-        // arrive before this agent gives up; over two hops, the error of the last server, which
-        // knows best.
+        // arrive before this agent gives up. Over two hops there is more extra time, so that the
+        // last server's error, the most precise one, arrives.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
         let patience = deadline.saturating_duration_since(Instant::now()) + slack;
         let answer = match self.pool.call(to, payload, patience).await {

@@ -53,7 +53,7 @@ impl Ends {
 }
 
 impl SessionTimers {
-    /// Restarts the time of a session that was created or renewed.
+    /// Restarts the expiry timer of a session that was created or renewed.
     pub(crate) fn renew(&self, session: &Session) {
         if let Some(ttl) = session.ttl {
             let end = Instant::now() + ttl * LIVES;
@@ -91,8 +91,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Starts the time of sessions that this leader did not create: those of earlier leaders, whose
-/// log entries may be applied only after the election, and those of a restored snapshot.
+/// Starts the expiry timers of sessions that this leader did not create: those of earlier leaders,
+/// whose log entries may be applied only after the election, and those of a restored snapshot.
 #[expect(clippy::infinite_loop, reason = "it is dropped when leadership ends")]
 async fn adopt(raft: &Raft, timers: &SessionTimers) {
     let watch = raft.watch(&Query::Sessions(SessionsOf::All));

@@ -13,7 +13,8 @@ use tokio::time::timeout;
 
 use crate::http::NodeError;
 
-/// Bytes in one answer: what may wait on a connection, so other answers are not delayed for long.
+/// The size of one chunk in bytes. It equals a connection's limit of unsent bytes, so other answers
+/// are not delayed for long.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The most archives at a time. Chosen: a backup job on each of seven servers, and an operator.

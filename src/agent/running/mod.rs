@@ -46,7 +46,7 @@ pub(crate) struct Parts {
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) founding: Option<Arc<Founding>>,
     pub(crate) lookup: Lookup,
-    /// The services beside this agent.
+    /// The services registered with this agent.
     pub(crate) services: Services,
     /// Whether this node is in the catalogue.
     pub(crate) registered: watch::Receiver<bool>,

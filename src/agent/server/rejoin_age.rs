@@ -32,8 +32,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// clocks do not drift so far in an hour, and one minute does not matter for the age of a server.
 const SET_BY: Duration = Duration::from_mins(1);
 
-/// Refuses to start a server that last ran too long ago. A clock that went back gives no answer,
-/// and neither does a data directory without the record, which older versions left. Blocks.
+/// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
+/// back, or if the record is missing, as in data directories of older versions. Blocks.
 pub(crate) fn check(
     dir: &DataDir,
     own: RaftId,

@@ -1,8 +1,8 @@
-//! Finds out again and again why the agent does not serve, by the rules of [`why`](crate::why).
-//! Logs one line when the reason changes, and answers whoever asks.
+//! Finds out continuously why the agent does not serve, by the rules of [`why`](crate::why). Logs
+//! one line when the reason changes, and makes the reason available to the rest of the agent.
 //!
-//! It decides nothing. It adds the time since when the reason has applied, and whether this loop is
-//! still running.
+//! This module decides nothing. It adds the time since when the reason has applied, and whether
+//! this loop is still running.
 
 mod facts;
 mod peers;
@@ -30,8 +30,8 @@ pub(crate) use peers::of_servers;
 /// How often the facts that report no event are checked while the agent is not ready. Chosen:
 /// health checks and the service manager must learn of a change well within a second.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// The same while it is ready. Then every change is an event, except that the leader's port has
-/// been silent for too long.
+/// How often the facts are checked while the agent is ready. Then every change is an event, except
+/// that the leader's port has been silent for too long.
 const LOOK_EVERY_READY: Duration = Duration::from_secs(1);
 /// How long one turn of the loop may take before the agent counts as not live. Chosen: a busy
 /// machine delays a turn by one or two seconds, a hang by far more.
@@ -97,7 +97,7 @@ impl Why {
         (why, teller)
     }
 
-    /// From now on the agent is stopping or leaving.
+    /// Reports that the agent is stopping or leaving.
     pub(crate) fn leave(&self) {
         self.leaving.send_if_modified(|stages| {
             let is_new = stages.is_none();

@@ -21,13 +21,13 @@ use super::table::{List, Table, Update, rules};
 use super::wire::{MemberList, News, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 
-/// The most clusters that are remembered; with two, none is joined anyway.
+/// The most clusters that are remembered. Two are already enough to prevent joining any.
 const CLUSTERS_MAX: usize = 4;
 
 /// What a blank agent knows of clusters, apart from its member list.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// Present until the agent's own join sources have answered.
+    /// The deferred lists; `Some` until the agent's own join sources have answered.
     deferred: Option<Deferred>,
     met: MetClusters,
     /// The result of the last [`Self::is_ambiguous`].

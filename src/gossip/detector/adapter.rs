@@ -28,8 +28,8 @@ const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 /// send it twice, and one lost datagram would leave a member without it.
 const TRANSMISSIONS_MIN: u8 = 10;
 
-/// Extra transmissions for each doubling of the cluster. With two, one of fifty agents missed a
-/// failure.
+/// Extra transmissions for each doubling of the cluster. With a value of 2, one of fifty agents
+/// missed a failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
 /// The suspicion timeout grows only beyond this many doublings of the cluster.
@@ -128,7 +128,8 @@ pub(crate) struct Codec {
 impl foca::Codec<Identity> for Codec {
     type Error = CodecError;
 
-    /// Also the one place where foca shows its own incarnation, which a push/pull has to carry.
+    /// Encoding a header is the only place where foca reveals its own incarnation, which a
+    /// push/pull has to carry.
     fn encode_header(
         &mut self,
         header: &Header<Identity>,

@@ -49,7 +49,7 @@ impl Check {
                 | ErrorKind::TimedOut
                 | ErrorKind::ConnectionReset
                 | ErrorKind::ConnectionAborted => Self::Unreachable,
-                // A local error, such as too many open files: the suspect gets the longest time.
+                // A local error, such as too many open files: the suspect gets the longest timeout.
                 _ => Self::Silent,
             },
             Err(error) if error.is_unanswered() => Self::Unreachable,
@@ -70,7 +70,7 @@ pub(super) struct Suspicion {
     /// The suspect, with the incarnation that is suspected.
     pub(super) member: foca::Member<Identity>,
     raised: Instant,
-    /// From then on, a failed check is the verdict.
+    /// After this time, a failed check means that the suspect has failed.
     deadline: Instant,
     is_refused: bool,
     last_check: Instant,

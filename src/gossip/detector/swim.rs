@@ -17,9 +17,9 @@ use crate::types::{Announcement, NodeId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
     Member,
-    /// It has announced that it leaves.
+    /// This agent has announced that it leaves.
     Leaving,
-    /// It has left, and ignores all messages.
+    /// This agent has left, and ignores all messages.
     Left,
 }
 

@@ -30,12 +30,12 @@ impl Timers {
         self.queue.insert((at, self.set), due);
     }
 
-    /// When the first one is due.
+    /// When the earliest timer is due.
     pub(super) fn next(&self) -> Option<Instant> {
         self.queue.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Takes the first one if it is due.
+    /// Takes the earliest timer if it is due.
     pub(super) fn pop(&mut self, now: Instant) -> Option<(Instant, Due)> {
         let first = self.queue.first_entry()?;
         let (at, _) = *first.key();

@@ -54,7 +54,8 @@ impl Vivaldi {
         if length(&away) < EPSILON {
             away = away.map(|_| self.rng.random_range(-1.0..1.0));
         }
-        // The step is divided between the point and the height as the distance is.
+        // The step is divided between the point and the height in proportion to their shares of the
+        // distance.
         let heights = own.height + other.height;
         let step = weight * excess / (length(&away) + heights);
         let pull = length(&own.vec) / (GRAVITY * GRAVITY);

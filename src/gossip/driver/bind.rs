@@ -23,7 +23,7 @@ pub(crate) struct Sockets {
 /// Listens at an address over TCP and UDP. Port 0 takes a port that is free for both.
 ///
 /// # Errors
-/// One of the two cannot listen there.
+/// The TCP or the UDP port cannot be opened at that address.
 pub(crate) fn bind(host: &dyn Host, addr: SocketAddr) -> Result<Sockets, GossipError> {
     let mut tried = try_bind(host, addr);
     for _ in 1..PORTS_TRIED {

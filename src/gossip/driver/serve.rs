@@ -26,8 +26,8 @@ const HEADER_DEADLINE: Duration = Duration::from_secs(2);
 /// How long the rest of the exchange may take (memberlist's `TCPTimeout`).
 const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
 
-/// The limits for reading on after a key mismatch. Closing a connection with unread bytes would
-/// reset it, and the caller would not learn the reason.
+/// The limits for draining a connection after a key mismatch. Closing a connection with unread
+/// bytes would reset it, and the caller would not learn the reason.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
 

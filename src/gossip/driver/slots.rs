@@ -25,7 +25,8 @@ pub(super) const STREAMS_MAX: usize = SILENT_MAX + 2 * SERVED_MAX;
 pub(super) struct Slots {
     turns: Arc<Semaphore>,
     next: AtomicU64,
-    /// By number, so the oldest first.
+    /// The connections that have not sent their header, by sequence number, so the oldest comes
+    /// first.
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
 }
 

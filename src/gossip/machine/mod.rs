@@ -39,7 +39,7 @@ use crate::types::{Announcement, ClusterId, Member};
 /// How long a leave is announced in a cluster of two: four quick rounds of gossip.
 const NOTICE: Duration = Duration::from_millis(80);
 
-/// Each doubling of the cluster adds one round.
+/// Each doubling of the cluster adds one round of gossip to the announcement of a leave.
 const NOTICE_PER_DOUBLING: Duration = Duration::from_millis(20);
 
 /// What the driver has to do between the start and the end of a leave.

@@ -24,7 +24,7 @@ use crate::types::{NodeId, NodeName, Reason};
 /// all datagrams lost, a member is suspected about three times a minute.
 const TCP_ONLY_WARNING: usize = 8;
 
-/// How many such answers are remembered.
+/// How many answers of suspects to TCP checks are remembered.
 const TCP_ONLY_KEPT: usize = 64;
 
 /// Events with equal keys share one log line per minute.

@@ -18,7 +18,7 @@ use crate::types::MemberStatus;
 /// 10 s of its end.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
-/// After that, it may be contacted once in this many ticks.
+/// After `RECENT_FAILURE`, a failed member may be contacted once in this many ticks.
 const SLOW_TICKS: u64 = 10;
 
 /// Up to this size, push/pulls have the configured interval; each doubling adds one interval
@@ -28,7 +28,7 @@ const PUSH_PULL_SCALE: usize = 32;
 /// The least time between two follow-up calls to one address.
 const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(5);
 
-/// The most follow-up calls in that time.
+/// The most follow-up calls within `FOLLOW_UP_PAUSE`.
 const FOLLOW_UPS_MAX: usize = 16;
 
 /// When periodic work is due.

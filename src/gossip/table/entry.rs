@@ -15,15 +15,15 @@ pub(super) const LEFT_KEPT: Duration = Duration::from_hours(24);
 /// One member.
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
-    /// Its newest announcement.
+    /// The member's newest announcement.
     pub(crate) says: Arc<Announcement>,
-    /// How often its process has rejoined.
+    /// How often the member's process has rejoined.
     pub(crate) renewal: u32,
-    /// Its counter of refuted suspicions.
+    /// The member's counter of refuted suspicions.
     pub(crate) incarnation: u16,
-    /// Its state in the failure detector.
+    /// The member's state in the failure detector.
     pub(crate) state: foca::State,
-    /// The newest intent about it.
+    /// The newest intent about the member.
     pub(crate) intent: Option<Intent>,
     down_since: Option<Instant>,
     down_before: Duration,
@@ -72,12 +72,12 @@ impl Entry {
         self.identity().life
     }
 
-    /// Its identity in the failure detector.
+    /// The member's identity in the failure detector.
     pub(crate) fn identity(&self) -> Identity {
         Identity::of(&self.says, self.renewal)
     }
 
-    /// Whether the failure detector has declared it down.
+    /// Whether the failure detector has declared the member down.
     pub(crate) fn is_down(&self) -> bool {
         self.state == foca::State::Down
     }
@@ -90,7 +90,7 @@ impl Entry {
             && says.gossip_addr != self.says.gossip_addr
     }
 
-    /// Whether it was pruned and has not returned.
+    /// Whether the member was pruned and has not returned.
     pub(crate) fn is_pruned(&self) -> bool {
         self.is_down() && self.current_intent() == Some(IntentKind::Prune)
     }
@@ -106,7 +106,7 @@ impl Entry {
         }
     }
 
-    /// How long it has been down; zero while it is up.
+    /// How long the member has been down; zero while it is up.
     pub(crate) fn down_for(&self, now: Instant) -> Duration {
         self.down_since.map_or(Duration::ZERO, |since| {
             now.saturating_duration_since(since)
@@ -148,7 +148,7 @@ impl Entry {
         }
     }
 
-    /// Adds the time for which it was down before this agent learned of it.
+    /// Adds the time for which the member was down before this agent learned of it.
     pub(super) fn backdate(&mut self, down_for_s: u32) {
         self.down_before = Duration::from_secs(u64::from(down_for_s));
     }

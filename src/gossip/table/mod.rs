@@ -1,7 +1,7 @@
 //! The member table: applies announcements, intents and the failure detector's findings to the list.
 //!
-//! It does no I/O and reads no clock. The failure detector learns only of members that the rules
-//! admitted, so a member of another cluster is never probed.
+//! It does no I/O and reads no clock. The failure detector learns only of members that passed the
+//! admission rules, so a member of another cluster is never probed.
 
 mod claims;
 mod entry;
@@ -30,9 +30,9 @@ pub(crate) use list::{List, by_name};
 /// Whether an announcement or intent changed the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Update {
-    /// It did, and should be passed on.
+    /// The table changed, so the update should be passed on.
     New,
-    /// It was known, is outdated, or has to wait.
+    /// The update was known, is outdated, or has to wait.
     Old,
 }
 
@@ -174,7 +174,7 @@ impl Table {
         Update::New
     }
 
-    /// Stores an announcement if it is newer than the known one and the rules admit it.
+    /// Stores an announcement if it is newer than the known one and it passes the admission rules.
     fn place(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (says, own) = (&record.says, self.list.own());
         let is_up = record.state != State::Down;
@@ -205,8 +205,8 @@ impl Table {
 
     /// Adds a new member, or the new process of a known one.
     fn add_process(&mut self, record: Record) {
-        // The rules admit a taken name only at the holder's own address: its data directory was
-        // wiped. Waiting until the old member fails would keep the new one out for seconds.
+        // A name that is in use is admitted only at the holder's own address: its data directory
+        // was wiped. Waiting until the old member fails would keep the new one out for seconds.
         let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
         let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
         for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
@@ -223,7 +223,8 @@ impl Table {
             .push(foca::Member::new(identity, 0, record.state));
     }
 
-    /// About this agent itself, the failure detector needs to know only what it has to refute.
+    /// Whether to pass an update to the failure detector. Updates about this agent are passed only
+    /// if they have to be refuted.
     fn is_news_to_detector(&self, member: &foca::Member<Identity>) -> bool {
         let (node_id, renewal) = (member.id().node_id, member.id().life.renewal);
         self.list.get(node_id).is_some_and(|it| {

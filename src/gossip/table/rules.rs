@@ -18,7 +18,8 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
         return refuse(list, ConflictKind::Datacenter, list.own(), says);
     }
     admit_cluster(list, says)?;
-    // A live member keeps its node id against another name and against a process elsewhere.
+    // Refuse a live member's node id if it comes with another name, or from a process at another
+    // address.
     if let Some(known) = list.get(says.node_id).filter(|known| !known.is_down())
         && (!known.says.name.is_same(&says.name) || known.is_claimed_by(says))
     {

@@ -21,11 +21,11 @@ const MODE_ENCRYPTED: u8 = 1;
 /// Why a datagram was dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dropped {
-    /// It is not of this protocol, or of another version of it.
+    /// The datagram is not of this protocol, or of another version of it.
     Malformed,
-    /// It does not fit the keys of this agent.
+    /// The datagram does not fit the keys of this agent.
     Key(Mismatch),
-    /// It comes from another cluster.
+    /// The datagram comes from another cluster.
     OtherCluster,
 }
 

@@ -75,12 +75,12 @@ pub(crate) enum Message {
     Deferred,
     /// A keyring operation for this member. Since version 0.2.
     Keyring(NodeId, KeyringRequest),
-    /// Its answer.
+    /// The answer to `Keyring`.
     Keys(KeyringAnswer),
 }
 
 impl Message {
-    /// A list that is for one member only, if one is given.
+    /// Addresses a list to one member only, if a member is given.
     pub(crate) fn to(self, member: Option<NodeId>) -> Self {
         match (self, member) {
             (Self::List(list), Some(node_id)) => Self::ListFor(node_id, list),

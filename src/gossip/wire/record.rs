@@ -30,11 +30,11 @@ pub(crate) enum IntentKind {
 /// An intent to leave. It applies to one life of a member, and not to later ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Intent {
-    /// The member that it is about.
+    /// The member that the intent is about.
     pub(crate) node_id: NodeId,
-    /// The life that it is about.
+    /// The life that the intent is about.
     pub(crate) life: Life,
-    /// Why it leaves.
+    /// Why the member leaves.
     pub(crate) kind: IntentKind,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum News {
     Says {
         /// The announcement.
         says: Announcement,
-        /// How often its process has rejoined.
+        /// How often the member's process has rejoined.
         renewal: u32,
     },
     /// An intent about a member.
@@ -73,15 +73,15 @@ pub(crate) enum News {
 pub(crate) struct Record {
     /// The member's latest announcement.
     pub(crate) says: Announcement,
-    /// How often its process has rejoined.
+    /// How often the member's process has rejoined.
     pub(crate) renewal: u32,
     /// The failure detector's counter of refuted suspicions.
     pub(crate) incarnation: u16,
-    /// Its state in the failure detector.
+    /// The member's state in the failure detector.
     pub(crate) state: foca::State,
-    /// The newest intent about it.
+    /// The newest intent about the member.
     pub(crate) intent: Option<Intent>,
-    /// Seconds since it was found down; zero while it is up.
+    /// Seconds since the member was found down; zero while it is up.
     pub(crate) down_for_s: u32,
 }
 

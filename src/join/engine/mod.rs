@@ -11,7 +11,7 @@ use super::{
     backoff,
 };
 
-/// The engine. See the module for what it is and how it is driven.
+/// The retry-join state machine. The documentation of the module `join` says how to drive it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Engine {
     policy: Policy,
@@ -41,7 +41,7 @@ pub enum Phase {
         /// The refresh that is awaited.
         token: Token,
     },
-    /// Over; nothing has an effect any more.
+    /// The engine has stopped and ignores all events.
     Stopped(Outcome),
 }
 

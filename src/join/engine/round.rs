@@ -1,4 +1,5 @@
-//! Rounds: all sources at once, or those that are due; and when a round is over.
+//! Starts rounds, either over all sources or over those that are due, and decides when a round is
+//! over.
 
 use super::super::{
     Action, Actions, Activity, Cost, Ended, Notice, Outcome, Source, SourceId, Waker, backoff,
@@ -79,7 +80,7 @@ impl Engine {
         }
     }
 
-    /// Nothing is left to look for.
+    /// Whether the engine has nothing left to look for.
     pub(super) const fn is_content(&self) -> bool {
         self.is_joined && self.is_leader_known
     }

@@ -90,7 +90,8 @@ impl DiskLog {
         match self.log.log_state().user_data {
             Some(Owner(owner)) if owner != own => Err(LogError::Foreign { path, owner, own }),
             Some(_) => Ok(()),
-            // Needs no sync of its own: it reaches the disk before any later record.
+            // The owner record needs no sync of its own: it reaches the disk before any later
+            // record.
             None => self
                 .record(|log| log.save_user_data(Some(Owner(own))))
                 .and_then(|()| self.hand_over(false, Waiter::Nobody))
@@ -233,7 +234,7 @@ impl DiskLog {
 
 impl Drop for DiskLog {
     /// Syncs pending writes and updates the mark, so that the next start need not rewrite the last
-    /// file. A failure only means that it will.
+    /// file. A failure only means that the file is rewritten.
     fn drop(&mut self) {
         if self.hand_over(true, Waiter::Nobody).is_ok() {
             let _synced_or_not = self.log.wait_worker_idle();

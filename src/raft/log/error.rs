@@ -22,9 +22,9 @@ pub enum LogError {
          own complete data directory, or an empty one"
     )]
     Foreign {
-        /// The directory, or the file of it.
+        /// The directory, or the file in it.
         path: PathBuf,
-        /// Whose log it is.
+        /// The raft node that owns the log.
         owner: RaftId,
         /// The raft node that tried to open it.
         own: RaftId,
@@ -77,9 +77,9 @@ pub enum LogError {
         mark: PathBuf,
         /// Where the log ends, in bytes since its beginning.
         end: u64,
-        /// Its last entry, as far as its last file tells.
+        /// The log's last entry, as far as its last file tells.
         last: Option<u64>,
-        /// Up to where it was synced, in bytes since its beginning.
+        /// Up to where the log was synced, in bytes since its beginning.
         synced: u64,
         /// The last entry at the synced position.
         synced_last: Option<u64>,

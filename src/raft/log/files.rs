@@ -21,9 +21,9 @@ use crate::types::RaftId;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
-    /// Bytes of the log before it.
+    /// Bytes of the log before this file.
     pub(super) begin: u64,
-    /// Its own bytes.
+    /// The size of the file, in bytes.
     pub(super) len: u64,
 }
 

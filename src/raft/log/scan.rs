@@ -23,7 +23,7 @@ type Place = (u64, u64);
 /// What a log on disk holds.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Scan {
-    /// Whose log it is.
+    /// The raft node that owns the log.
     pub(in crate::raft) owner: Option<RaftId>,
     /// The last vote.
     pub(in crate::raft) vote: Option<Vote>,

@@ -29,8 +29,8 @@ use crate::host::Storage;
 use crate::state::State;
 use crate::types::RaftId;
 
-/// Bytes of a snapshot in one message. Small enough to arrive between two heartbeats on a slow
-/// line (70 Mbit/s), large enough that round trips do not count.
+/// Bytes of a snapshot in one message. Small enough to arrive between two heartbeats on a slow line
+/// (70 Mbit/s), large enough that round trips add little time.
 const PIECE_BYTES: usize = 1024 * 1024;
 
 /// How long a piece may take; the last one includes decoding, writing and installing.

@@ -62,13 +62,13 @@ pub(super) struct Transfer {
 /// The answer to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
-    /// To `Append` and `Alone`.
+    /// The answer to `Append` and `Alone`.
     Append(AppendEntriesResponse<TypeConfig>),
-    /// To `Vote` and `PreVote`.
+    /// The answer to `Vote` and `PreVote`.
     Vote(VoteResponse<TypeConfig>),
-    /// To `Transfer`.
+    /// The answer to `Transfer`.
     Transfer(TransferLeaderResponse<TypeConfig>),
-    /// To `Piece`: the number of bytes received so far. Continue from that offset.
+    /// The answer to `Piece`: the number of bytes received so far. Continue from that offset.
     Have(u64),
     /// To the last `Piece`.
     Installed(SnapshotResponse<TypeConfig>),

@@ -39,7 +39,7 @@ pub enum TransportError {
     /// No connection, or it broke. Whether the peer acted on the message is not known.
     #[error("peer is not reachable: {reason}")]
     Unreachable {
-        /// Why.
+        /// Why the peer was not reached.
         reason: String,
     },
     /// No answer before the deadline.
@@ -49,7 +49,7 @@ pub enum TransportError {
     /// another raft node, or refuses to take part in this bootstrap.
     #[error("peer refused the message: {reason}")]
     Refused {
-        /// In the peer's words.
+        /// The reason that the peer gave.
         reason: String,
     },
 }

@@ -25,13 +25,14 @@ use super::{SnapshotError, io_error, sync_dir};
 use crate::state::{Autopilot, Removals, State, Tables};
 
 const MAGIC: &[u8; 6] = b"QRSNAP";
-/// Without removals and without autopilot's settings.
+/// The format without removed servers and without autopilot's settings.
 const VERSION: u16 = 1;
-/// With removals after the state.
+/// The format with the removed servers after the state.
 const VERSION_REMOVALS: u16 = 2;
-/// With removals and autopilot's settings after the state.
+/// The format with the removed servers and autopilot's settings after the state.
 const VERSION_AUTOPILOT: u16 = 3;
-/// With all of that and the tables of services, checks, sessions and locks after the state.
+/// The format with the removed servers, autopilot's settings, and the tables of services, checks,
+/// sessions and locks after the state.
 const VERSION_TABLES: u16 = 4;
 const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";

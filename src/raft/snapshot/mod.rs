@@ -55,7 +55,7 @@ pub enum SnapshotError {
     /// The state cannot be written as a snapshot.
     #[error("encode the snapshot: {reason}")]
     Encode {
-        /// Why.
+        /// The cause.
         reason: String,
     },
     /// There is a gap between the newest readable snapshot and the start of the log. Unless the
@@ -116,7 +116,7 @@ fn not_readable(damaged: &[PathBuf]) -> String {
 /// The snapshots of one raft node.
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
-    /// Where they are written, if anywhere.
+    /// Where the snapshots are written, if anywhere.
     place: Storage,
     current: ArcSwapOption<Snapshot>,
     /// Held while files are written and removed.
@@ -164,7 +164,7 @@ impl SnapshotStore {
         }
     }
 
-    /// Where they are written.
+    /// Where the snapshots are written.
     pub(super) const fn storage(&self) -> &Storage {
         &self.place
     }

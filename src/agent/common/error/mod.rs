@@ -17,10 +17,10 @@ use crate::tls::TlsError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum End {
-    /// It left the cluster, as an operator asked.
+    /// The agent left the cluster, as an operator asked.
     Left,
-    /// The bootstrap proposal that it had promised to has failed. Start it again with the same
-    /// configuration: it deletes the raft state of that proposal and is blank again.
+    /// The bootstrap proposal that the agent had promised to has failed. Start it again with the
+    /// same configuration: it deletes the raft state of that proposal and is blank again.
     Restart,
     /// A part of the agent failed; the text says which part and why.
     Failed(String),
@@ -30,16 +30,16 @@ pub enum End {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AgentError {
-    /// The data directory.
+    /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The gossip port.
+    /// Gossip cannot start.
     #[error(transparent)]
     Gossip(#[from] GossipError),
-    /// The server port.
+    /// The server port cannot be opened.
     #[error(transparent)]
     Rpc(#[from] RpcError),
-    /// A certificate, a key, or the settings about them.
+    /// A certificate, a key or a TLS setting cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The raft log of a cluster member is gone. With its old raft id the server could vote twice
@@ -72,19 +72,19 @@ pub enum AgentError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The gossip key.
+    /// The gossip key is invalid.
     #[error("encrypt")]
     Key(#[from] KeyError),
     /// The keyring file cannot be written.
     #[error("update the gossip keyring: {0}")]
     Keyring(String),
-    /// Raft.
+    /// Raft cannot start.
     #[error(transparent)]
     Raft(#[from] RaftError),
-    /// A recovery that was interrupted, or one that `peers.json` asks for.
+    /// A recovery failed: either an interrupted recovery, or one that `peers.json` requested.
     #[error(transparent)]
     Recover(#[from] recover::RecoverError),
-    /// The HTTP port.
+    /// The HTTP port cannot be opened.
     #[error(
         "listen on {addr} for the HTTP API; choose another address with -client or another port with -http-port"
     )]
@@ -116,7 +116,7 @@ pub enum AgentError {
         /// The operating system's error, or what exists at that path.
         source: std::io::Error,
     },
-    /// The ports of DNS.
+    /// The DNS ports cannot be opened.
     #[error(transparent)]
     Dns(#[from] DnsError),
     /// The gossip port or the server port cannot be opened.
@@ -139,7 +139,7 @@ pub enum AgentError {
         /// What is wrong with it.
         reason: String,
     },
-    /// Another file that the agent needs.
+    /// An operation failed on some other file that the agent needs.
     #[error("{what}: {source}")]
     File {
         /// Operation and file.

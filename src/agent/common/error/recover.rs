@@ -49,7 +49,7 @@ pub enum RecoverError {
          another server"
     )]
     NotAPeer {
-        /// Its raft id.
+        /// The server's raft id.
         id: RaftId,
     },
     /// The server is the only voter.
@@ -71,7 +71,7 @@ pub enum RecoverError {
         /// The system's error.
         source: io::Error,
     },
-    /// `peers.json` is invalid; nothing was changed. The beginning is Consul's.
+    /// `peers.json` is invalid; nothing was changed. The message begins like Consul's.
     #[error("recovery failed to parse peers.json: {why}")]
     PeersJson {
         /// What is wrong, and what to write instead.
@@ -86,7 +86,8 @@ pub enum RecoverError {
 }
 
 impl RecoverError {
-    /// Words a held lock as this module's own error.
+    /// Converts an error from opening the data directory. A held lock means that an agent is
+    /// running.
     pub(crate) fn opening(error: DataDirError) -> Self {
         match error {
             DataDirError::Locked { dir, pid } => Self::Running { dir, pid },

@@ -22,7 +22,7 @@ use crate::why::Gap;
 use rate_limit::Paced;
 
 /// How many names are looked up at the same time. Chosen: the name server of a small network can
-/// handle it.
+/// handle this many.
 const NAMES_AT_ONCE: usize = 16;
 /// Time limit for one name, so that time is left for the addresses that are known. Chosen: two
 /// attempts at a silent name server, and some reserve.
@@ -36,7 +36,7 @@ pub(crate) type Text = BTreeSet<(Host, Option<u16>)>;
 pub(crate) struct Lookup {
     io: Arc<Io>,
     paced: Paced,
-    /// The decisions of providers that were logged, each once.
+    /// The provider decisions that were already logged, so that each is logged only once.
     told: Arc<Mutex<BTreeSet<String>>>,
     /// The port for addresses without one: this agent's own gossip port, as in Consul.
     default_port: u16,
@@ -112,7 +112,7 @@ impl Source {
 }
 
 impl Lookup {
-    /// Asks through `io`.
+    /// Creates a resolver that makes its requests through `io`.
     pub(crate) fn new(io: Io, default_port: u16) -> Self {
         Self {
             io: Arc::new(io),

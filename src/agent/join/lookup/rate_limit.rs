@@ -30,8 +30,8 @@ struct Kept {
 }
 
 impl Paced {
-    /// The last result, if the query may not be asked again yet. An error then says how long that
-    /// lasts.
+    /// The last result, if the query may not be asked again yet. An error then says when the query
+    /// is allowed again.
     pub(crate) fn recall(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);

@@ -10,12 +10,12 @@ use crate::http::{Abandoned, NodeError};
 use crate::types::Reason;
 
 impl Founding {
-    /// Ends the bootstrap proposal that this server has promised to, if the rules found no way to
-    /// end it.
+    /// Ends the bootstrap proposal that this server has promised to, if the bootstrap rules found
+    /// no way to end it.
     ///
     /// # Errors
-    /// `Failed`, with the reason, if there is no promise or the rules may still decide. Nothing has
-    /// changed then.
+    /// `Failed`, with the reason, if there is no promise or the bootstrap rules may still decide.
+    /// Nothing has changed then.
     pub(crate) async fn abandon(&self) -> Result<Abandoned, NodeError> {
         let mut book = self.book.lock().await;
         let ledger = book.ledger().clone();
@@ -43,7 +43,8 @@ impl Founding {
     /// An operator may only end a proposal that is stuck: one that still makes progress could
     /// succeed on other servers.
     ///
-    /// While the rules are asking other servers, the last decision other than "ask" counts.
+    /// While the bootstrap rules are asking other servers, the last decision other than "ask"
+    /// counts.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
         match ledger.seat() {
             Seat::Member(cluster) => {

@@ -37,7 +37,7 @@ impl Founding {
             .table(|table, now| table.note_standing(server, standing, now));
     }
 
-    /// All facts for the rules, with this ledger.
+    /// Collects the inputs of a bootstrap decision, using this ledger.
     pub(super) fn view(&self, book: &Book) -> View {
         let fates = lock(&self.fates);
         // Read this before `members`: entries move from the first list to the second in one step,

@@ -19,7 +19,7 @@ use crate::rpc::Pool;
 /// This server's identity and its settings for the bootstrap.
 #[derive(Debug, Clone)]
 pub(crate) struct Terms {
-    /// Its ids and address.
+    /// This server's ids and address.
     pub(crate) server: Server,
     /// `bootstrap_expect`, `-bootstrap` or neither.
     pub(crate) expectation: bootstrap::Expectation,

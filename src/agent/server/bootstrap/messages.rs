@@ -1,4 +1,5 @@
-//! The state of the bootstrap in words, for states that the rules themselves do not describe.
+//! The state of the bootstrap in words, for states that the bootstrap rules themselves do not
+//! describe.
 
 use std::time::Duration;
 
@@ -7,12 +8,12 @@ use crate::bootstrap::Waiting;
 use crate::types::{ClusterId, Member, MemberStatus, Reason};
 use crate::why::Said;
 
-/// Nothing has been checked yet.
+/// The message before anything has been checked.
 pub(super) fn starting() -> Said {
     Said::plain(Reason::Starting)
 }
 
-/// The rules decided to wait.
+/// The message when the bootstrap rules have decided to wait.
 pub(super) fn waiting(waiting: &Waiting) -> Said {
     Said {
         reason: waiting.reason(),
@@ -21,7 +22,7 @@ pub(super) fn waiting(waiting: &Waiting) -> Said {
     }
 }
 
-/// This server is in a cluster.
+/// The message when this server is in a cluster.
 pub(super) fn formed(cluster: ClusterId) -> Said {
     Said {
         reason: Reason::Formed,
@@ -59,7 +60,7 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     }
 }
 
-/// There is no leader although enough voters are alive.
+/// The message when there is no leader although enough voters are alive.
 pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
     Said {
         reason: Reason::NoLeader,
@@ -72,7 +73,7 @@ pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
     }
 }
 
-/// Too many voters are missing to elect a leader.
+/// The message when too many voters are missing to elect a leader.
 pub(super) fn quorum_lost(lost: &QuorumLost) -> Said {
     Said {
         reason: Reason::QuorumLost,

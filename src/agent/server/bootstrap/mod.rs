@@ -2,8 +2,8 @@
 //! [`bootstrap`](crate::bootstrap), writes their answer to disk before any other server sees it,
 //! and acts on it.
 //!
-//! It contains no rules. What it adds is time: how long an answer is current, how long a proposal
-//! may take, and when it is overdue.
+//! This module contains no rules. What it adds is time: how long an answer is current, how long a
+//! proposal may take, and when it is overdue.
 
 mod abandon;
 mod admission;
@@ -58,7 +58,7 @@ pub(crate) struct Founding {
     /// Whether every source has answered or timed out once.
     sources_heard: watch::Sender<bool>,
     said: watch::Sender<Said>,
-    /// The state of the bootstrap for programs; `None` once there is a cluster.
+    /// The state of the bootstrap as structured data; `None` once there is a cluster.
     stands: watch::Sender<Option<why::Founding>>,
     changed: Notify,
 }
@@ -88,7 +88,7 @@ impl Founding {
         self.said.subscribe()
     }
 
-    /// The state of the bootstrap for programs; `None` once there is a cluster.
+    /// The state of the bootstrap as structured data; `None` once there is a cluster.
     pub(crate) fn stands(&self) -> watch::Receiver<Option<why::Founding>> {
         self.stands.subscribe()
     }
@@ -126,8 +126,8 @@ impl Founding {
         tokio::join!(founding, hearing, self.hear_raft());
     }
 
-    /// Removes the marker once raft has written to this disk: from then on an empty log is a lost
-    /// log.
+    /// Removes the `raft-unspoken` marker once raft has written to this disk: from then on an empty
+    /// log is a lost log.
     async fn hear_raft(&self) {
         self.rooms.raft.has_spoken().await;
         if let Err(error) = self.book.lock().await.note_spoken().await {
@@ -232,8 +232,8 @@ impl Founding {
         raft.initialize(members)
             .await
             .map_err(FoundingError::Raft)?;
-        // Raft reports its new state a moment later. Until then the rules would decide the same
-        // again.
+        // Raft reports its new state a moment later. Until then the bootstrap rules would repeat
+        // this decision.
         let mut status = raft.watch_status();
         let shown = status.wait_for(|status| status.last_log.is_some()).await;
         shown.map(drop).map_err(FoundingError::Raft)
@@ -289,8 +289,8 @@ impl Founding {
         }
     }
 
-    /// Publishes the state of the bootstrap for programs. While the rules only ask for more facts,
-    /// the state stays as it is.
+    /// Publishes the state of the bootstrap as structured data. While the bootstrap rules only ask
+    /// for more facts, the state stays as it is.
     fn stand(&self, view: &bootstrap::View, decision: &Decision) {
         if matches!(decision, Decision::Ask(_)) {
             return;
@@ -330,8 +330,8 @@ impl Founding {
         }
     }
 
-    /// Logs a promise in the way in which Consul logs the attempt: every member of the new cluster
-    /// does.
+    /// Logs a promise like Consul's bootstrap attempt. As in Consul, every member of the new
+    /// cluster logs the line.
     fn log_promise(&self, from: NodeId, next: &Ledger) {
         let Seat::Promised {
             proposal,

@@ -1,5 +1,5 @@
-//! The state of the bootstrap for programs: how many servers are needed, which are present, and
-//! which are missing.
+//! The state of the bootstrap as structured data: how many servers are needed, which are present,
+//! and which are missing.
 
 use crate::bootstrap::{Decision, Expectation, View, Waiting};
 use crate::why::Founding;

@@ -1,7 +1,7 @@
 //! Reports, on a server whose cluster exists, whether enough voters are present to elect a leader.
 //!
-//! It only reports: data that is lost with a majority of the disks is never given up automatically.
-//! [`autopilot`](crate::autopilot) judges, and an operator decides.
+//! This module only reports: data that is lost with a majority of the disks is never given up
+//! automatically. [`autopilot`](crate::autopilot) judges, and an operator decides.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use crate::why::Said;
 /// How often the voters are checked while there is no leader.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long there must be no leader before voters are reported as missing. Chosen: three elections.
-/// A leader that died stays in the member list for two more seconds, and a correct reason is
-/// required within 10 s; this takes half of that.
+/// A leader that died stays in the member list for two more seconds. Together that is 5 s, half of
+/// the 10 s within which the correct reason must be reported.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Founding {

@@ -19,7 +19,7 @@ use crate::types::{ClusterId, RaftId};
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
 /// Longest random pause after the first failed proposal. It doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// Upper limit of that pause.
+/// Upper limit of the pause after a failed proposal.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 impl Founding {

@@ -1,8 +1,8 @@
 //! The duties of a leader: keeps raft's configuration and the catalogue in line with the member
 //! list.
 //!
-//! It decides nothing: [`autopilot`](crate::autopilot) does. The task runs on every server, and
-//! sleeps while another server leads.
+//! This module decides nothing: [`autopilot`](crate::autopilot) does. The task runs on every
+//! server, and sleeps while another server leads.
 
 pub(crate) mod health;
 pub(crate) mod member_nodes;
@@ -109,7 +109,8 @@ impl Reconciler {
     /// Reads the facts once, and carries out every duty that follows from them.
     async fn look(&self, cluster: ClusterId, stability: &mut Stability) {
         let config = self.config().await;
-        // One duty changes at most one peer, so this many rounds settle any view.
+        // One duty changes at most one peer, so this many rounds are enough for all pending
+        // changes.
         for _ in 0..=self.gossip.members().len() * 2 {
             let Some(view) = self.view(cluster, &config, stability) else {
                 return;

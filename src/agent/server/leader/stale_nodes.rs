@@ -73,7 +73,7 @@ impl Ghosts {
         self.since = nodes.filter(|id| is_unknown(*id)).map(since).collect();
     }
 
-    /// A removal failed: pause.
+    /// Starts a pause after a failed removal.
     fn rest(&mut self) {
         self.failed_at = Some(Instant::now());
     }

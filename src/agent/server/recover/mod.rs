@@ -51,8 +51,7 @@ impl Plan {
         self.stored.peers.iter().filter(move |peer| peer.id != own)
     }
 
-    /// How many log entries there are of which this server does not know whether they were
-    /// committed.
+    /// The number of log entries that this server does not know to be committed.
     pub fn uncertain(&self) -> u64 {
         let last = self.stored.last.map_or(0, |(index, _)| index);
         last.saturating_sub(self.stored.committed.unwrap_or(0))

@@ -72,7 +72,7 @@ pub(super) fn forget_early(path: &Path) -> Result<(), RecoverError> {
     Ok(())
 }
 
-/// Carries out the file, if there is one. Otherwise creates `peers.info` for later starts. Blocks.
+/// Applies `peers.json`, if there is one. Otherwise creates `peers.info` for later starts. Blocks.
 pub(super) fn honour(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let info_file = info_file(path);
     if !info_file.exists() {
