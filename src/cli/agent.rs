@@ -98,7 +98,7 @@ fn banner(config: &Config, world: &mut World) {
         .iter()
         .map(ToString::to_string)
         .collect();
-    let ports = [config.ports.http, config.ports.https, config.dns.port];
+    let ports = [config.ports.http, config.https_port, config.dns.port];
     let [http, https, dns] = ports.map(|port| port.map_or(-1, i32::from));
     line("Version", format!("'{}'", env!("CARGO_PKG_VERSION")));
     line("Node name", format!("'{}'", config.node_name));

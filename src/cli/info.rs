@@ -9,7 +9,7 @@ use super::format::{Format, print_json};
 use super::live::{Look, watch};
 use super::screen::Part;
 use super::{Failure, World, why};
-use crate::http::{Client, ClientError, SelfJson, Stats, WhyJson};
+use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WhyJson};
 
 /// The endpoint that says why an agent does not serve.
 const WHY: &str = "/v1/agent/why";
@@ -85,10 +85,12 @@ impl Info {
             return watch(world, look).await.map(|()| true);
         }
         let (lines, is_ready) = if self.why {
-            let why = ask_why(&client).await?;
             if self.format.is_json() {
+                let why: DetailedWhyJson =
+                    ask(&client, WHY).await.map_err(|error| failure(&error))?;
                 return print_json(&why, world).map(|()| why.ready);
             }
+            let why = ask_why(&client).await?;
             (why::lines(&why), why.ready)
         } else {
             let stats = ask_self(&client).await?.stats;

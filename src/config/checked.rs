@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::{
     ApiAddress, ApiPlace, ApiPort, Definitions, DnsConfig, GossipKey, HttpConfig, SETTINGS,
-    ScriptChecks, Setting, TelemetryConfig, TlsBlocks, UiConfig, UnixSockets,
+    ScriptChecks, Setting, TelemetryConfig, TlsBlocks, TlsExtras, UiConfig, UnixSockets,
 };
 use crate::telemetry::{Facility, Rotation};
 use crate::tls;
@@ -80,6 +80,8 @@ pub struct Config {
     pub disable_coordinates: bool,
     /// The settings of TLS. [`Config::tls_of_rpc`] returns those for the server port.
     pub tls: TlsBlocks,
+    /// `tls.https` and the `ca_path` of each block.
+    pub tls_extras: TlsExtras,
     /// The address of gossip and the server port.
     pub bind_addr: IpAddr,
     /// The address of gossip: `serf_lan`, or `bind_addr`.
@@ -96,8 +98,10 @@ pub struct Config {
     pub https_addrs: Vec<ApiAddress>,
     /// Owner and mode of the unix sockets.
     pub unix_sockets: UnixSockets,
-    /// The ports, except that of DNS.
+    /// The ports, except those of HTTPS and DNS.
     pub ports: Ports,
+    /// The port of the API over TLS, `ports.https`; `None` if it is off.
+    pub https_port: Option<u16>,
     /// The settings of DNS.
     pub dns: DnsConfig,
     /// The settings of the HTTP API, except addresses.
@@ -185,14 +189,14 @@ impl Config {
     pub fn tls_of_rpc(&self) -> tls::Settings {
         let domain = self.dns.domain.trim_end_matches('.');
         let server_name = format!("server.{}.{domain}", self.datacenter);
-        self.tls.of_rpc(self.mode, server_name)
+        self.tls.of_rpc(&self.tls_extras, self.mode, server_name)
     }
 
     /// The certificates of the API: those of `tls.https`, with the values of `tls.defaults` where
     /// it has none. Empty if the HTTPS port is off or has no certificate.
     pub fn tls_of_https(&self) -> tls::Settings {
-        let settings = self.tls.of_https();
-        let is_served = self.ports.https.is_some() && settings.cert_file.is_some();
+        let settings = self.tls.of_https(&self.tls_extras);
+        let is_served = self.https_port.is_some() && settings.cert_file.is_some();
         if is_served {
             settings
         } else {
@@ -250,7 +254,7 @@ impl Config {
         };
         let has_certificate = self.tls_of_https().cert_file.is_some();
         let mut ports = at(&self.http_addrs, self.ports.http, false);
-        let sealed = self.ports.https.filter(|_| has_certificate);
+        let sealed = self.https_port.filter(|_| has_certificate);
         ports.extend(at(&self.https_addrs, sealed, true));
         ports
     }
@@ -319,8 +323,6 @@ pub struct Ports {
     pub serf_lan: u16,
     /// The HTTP API; `None` if it is off.
     pub http: Option<u16>,
-    /// The HTTP API with TLS; `None` if it is off.
-    pub https: Option<u16>,
 }
 
 /// The mode of an agent.

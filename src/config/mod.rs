@@ -46,7 +46,7 @@ pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};
 pub use settings::{Group, Kind, SETTINGS, Setting, Verdict};
 pub use telemetry::TelemetryConfig;
-pub use trust::{TlsBlock, TlsBlocks};
+pub use trust::{TlsBlock, TlsBlocks, TlsExtras};
 
 use std::path::PathBuf;
 

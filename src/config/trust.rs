@@ -12,8 +12,21 @@ pub struct TlsBlocks {
     pub defaults: TlsBlock,
     /// The settings of the server port.
     pub internal_rpc: TlsBlock,
+}
+
+/// The settings in `tls` that [`TlsBlocks`] does not hold. A `ca_path` is a folder with the CA's
+/// certificates, used if `ca_file` is not set.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TlsExtras {
     /// The block `tls.https`.
     pub https: TlsBlock,
+    /// The setting `tls.defaults.ca_path`.
+    pub defaults_ca_path: Option<PathBuf>,
+    /// The setting `tls.internal_rpc.ca_path`.
+    pub internal_rpc_ca_path: Option<PathBuf>,
+    /// The setting `tls.https.ca_path`.
+    pub https_ca_path: Option<PathBuf>,
 }
 
 /// A block in `tls`, with `None` for missing settings. Each field is the setting with the same
@@ -22,8 +35,6 @@ pub struct TlsBlocks {
 pub struct TlsBlock {
     /// File with the CA's certificates.
     pub ca_file: Option<PathBuf>,
-    /// Folder with the CA's certificates, used if `ca_file` is not set.
-    pub ca_path: Option<PathBuf>,
     /// The agent's certificate.
     pub cert_file: Option<PathBuf>,
     /// The private key of the agent's certificate.
@@ -42,8 +53,17 @@ impl TlsBlocks {
     /// The settings of the server port: those of its own block, completed by the defaults. Checking
     /// names includes checking certificates. A client has no server port, so `verify_incoming` has
     /// no effect on it.
-    pub(super) fn of_rpc(&self, mode: Mode, server_name: String) -> tls::Settings {
-        let settings = self.of_port(&self.internal_rpc);
+    pub(super) fn of_rpc(
+        &self,
+        extras: &TlsExtras,
+        mode: Mode,
+        server_name: String,
+    ) -> tls::Settings {
+        let settings = self.of_port(
+            &self.internal_rpc,
+            extras.internal_rpc_ca_path.as_ref(),
+            extras,
+        );
         let has_callers = mode == Mode::Server || settings.cert_file.is_some();
         tls::Settings {
             verify_incoming: has_callers && settings.verify_incoming,
@@ -54,23 +74,29 @@ impl TlsBlocks {
     }
 
     /// The settings for the API over TLS, which only accepts connections.
-    pub(super) fn of_https(&self) -> tls::Settings {
+    pub(super) fn of_https(&self, extras: &TlsExtras) -> tls::Settings {
         tls::Settings {
             verify_outgoing: false,
             verify_server_hostname: false,
-            ..self.of_port(&self.https)
+            ..self.of_port(&extras.https, extras.https_ca_path.as_ref(), extras)
         }
     }
 
-    /// A block, with the values of `tls.defaults` where it has none.
-    fn of_port(&self, own: &TlsBlock) -> tls::Settings {
+    /// A block and its `ca_path`, with the values of `tls.defaults` where it has none.
+    fn of_port(
+        &self,
+        own: &TlsBlock,
+        ca_path: Option<&PathBuf>,
+        extras: &TlsExtras,
+    ) -> tls::Settings {
         let rest = &self.defaults;
         let file =
             |of: fn(&TlsBlock) -> &Option<PathBuf>| of(own).clone().or_else(|| of(rest).clone());
         let switch =
             |of: fn(&TlsBlock) -> Option<bool>| of(own).or_else(|| of(rest)).unwrap_or_default();
         tls::Settings {
-            ca_file: file(|block| &block.ca_file).or_else(|| file(|block| &block.ca_path)),
+            ca_file: file(|block| &block.ca_file)
+                .or_else(|| ca_path.or(extras.defaults_ca_path.as_ref()).cloned()),
             cert_file: file(|block| &block.cert_file),
             key_file: file(|block| &block.key_file),
             min_version: own.min_version.or(rest.min_version).unwrap_or_default(),

@@ -41,7 +41,7 @@ pub use ask::VALUE_BYTES_MAX;
 pub use autopilot_shape::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
-pub use client::{Access, Client, ClientError, Got, Token, plain_http};
+pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
 pub use door::Door;
 pub(crate) use metrics::Metrics;
 pub(crate) use node::OWN_ADDRESS;
@@ -57,6 +57,7 @@ pub use shape::{
 };
 pub(crate) use v1::coordinate::NodeCoordinateJson;
 pub(crate) use v1::keyring::KeyringJson;
+pub(crate) use why_shape::DetailedWhyJson;
 pub use why_shape::{
     FoundJson, FoundingJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
 };

@@ -20,7 +20,7 @@ use crate::state::{Answer, Applied, Command, Query, SessionEntry};
 use crate::types::{
     Announcement, ClusterId, Coordinate, Member, MemberStatus, NodeId, RaftId, SessionId,
 };
-use crate::why::{Report, ServerWord};
+use crate::why::{Details, Report, ServerWord};
 
 /// The error for joining the agent's own address.
 pub(crate) const OWN_ADDRESS: &str =
@@ -299,7 +299,12 @@ pub trait Node: Send + Sync + 'static {
     /// Why this agent does not serve, or that it does. Answers at once.
     fn why(&self) -> Report;
 
-    /// Returns when the answer of [`Self::why`] may have changed, apart from ages.
+    /// What the join sources listed, and the state of the bootstrap. Answers at once.
+    fn why_details(&self) -> Details {
+        Details::default()
+    }
+
+    /// Returns when [`Self::why`] or [`Self::why_details`] may have changed, apart from ages.
     fn why_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }

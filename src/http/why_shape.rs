@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde::{Deserialize, Serialize};
 
 use crate::telemetry::rfc3339;
-use crate::why::{Founding, Gap, Listing, Refused, Report, ServerWord, Source};
+use crate::why::{Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source};
 
 /// Why the agent does not serve, or that it does.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -33,9 +33,38 @@ pub struct WhyJson {
     pub formed: bool,
     /// The state of each join source.
     pub sources: Vec<SourceJson>,
+}
+
+/// The whole answer of `/v1/agent/why`: the fields of [`WhyJson`] and the [`Details`]. It is a type
+/// of its own because a new field in a public struct would break programs that build it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct DetailedWhyJson {
+    code: String,
+    line: String,
+    meaning: String,
+    advice: String,
+    missing: Vec<String>,
+    since: String,
+    since_seconds: f64,
+    live: bool,
+    pub(crate) ready: bool,
+    formed: bool,
+    sources: Vec<DetailedSourceJson>,
     /// The bootstrap that the agent waits for; null on a client, and once there is a cluster.
     #[serde(default)]
-    pub founding: Option<FoundingJson>,
+    founding: Option<FoundingJson>,
+}
+
+/// A join source with what it listed.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct DetailedSourceJson {
+    #[serde(flatten)]
+    status: SourceJson,
+    /// Its last successful answer; null if there was none.
+    #[serde(default)]
+    found: Option<FoundJson>,
 }
 
 /// A bootstrap that a server waits for.
@@ -76,9 +105,6 @@ pub struct SourceJson {
     pub failed_seconds_ago: Option<f64>,
     /// Seconds until its next attempt; null if none is planned.
     pub next_attempt_seconds: Option<f64>,
-    /// Its last successful answer; null if there was none.
-    #[serde(default)]
-    pub found: Option<FoundJson>,
 }
 
 /// The last successful answer of a source, in the format of `quorate discover -json`.
@@ -142,15 +168,38 @@ pub struct ServerWhyJson {
     pub error: String,
 }
 
-impl WhyJson {
+impl DetailedWhyJson {
+    pub(super) fn new(report: Report, details: Details) -> Self {
+        let why = WhyJson::from(report);
+        let mut listings = details.listings.into_iter();
+        let sources = why.sources.into_iter().map(|status| DetailedSourceJson {
+            status,
+            found: listings.next().flatten().map(FoundJson::from),
+        });
+        Self {
+            code: why.code,
+            line: why.line,
+            meaning: why.meaning,
+            advice: why.advice,
+            missing: why.missing,
+            since: why.since,
+            since_seconds: why.since_seconds,
+            live: why.live,
+            ready: why.ready,
+            formed: why.formed,
+            sources: sources.collect(),
+            founding: details.founding.map(FoundingJson::from),
+        }
+    }
+
     /// A hash that stays the same while only ages change, so that a client can wait for news.
     pub(super) fn content_hash(&self) -> String {
         let mut ageless = self.clone();
         ageless.since_seconds = 0.0;
         for source in &mut ageless.sources {
-            source.busy_seconds = None;
-            source.failed_seconds_ago = None;
-            source.next_attempt_seconds = None;
+            source.status.busy_seconds = None;
+            source.status.failed_seconds_ago = None;
+            source.status.next_attempt_seconds = None;
             if let Some(found) = &mut source.found {
                 found.seconds_ago = 0.0;
             }
@@ -196,7 +245,6 @@ impl From<Report> for WhyJson {
             ready: report.is_ready(),
             formed: report.is_formed,
             sources: report.sources.into_iter().map(SourceJson::from).collect(),
-            founding: report.founding.map(FoundingJson::from),
             line: report.said.line,
             missing: report.said.missing,
         }
@@ -216,7 +264,6 @@ impl From<Source> for SourceJson {
             refused: source.refused.into_iter().map(RefusedJson::from).collect(),
             failed_seconds_ago: source.failed_ago.map(|ago| rounded(ago.as_secs_f64())),
             next_attempt_seconds: source.next_in.map(|next| rounded(next.as_secs_f64())),
-            found: source.listing.map(FoundJson::from),
         }
     }
 }

@@ -86,6 +86,7 @@ pub enum Query {
 
 /// Which checks are asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum ChecksOf {
     /// The checks of a node and its services.
     Node(String),
@@ -97,6 +98,7 @@ pub enum ChecksOf {
 
 /// Which sessions are asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum SessionsOf {
     /// All sessions.
     All,

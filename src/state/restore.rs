@@ -24,6 +24,7 @@ const INDEX_MAX: u64 = u64::MAX / 4;
 
 /// One log entry of a restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum RestoreStep {
     /// Starts an upload, and discards an unfinished one.
     Begin,

@@ -12,6 +12,7 @@ use crate::types::{Check, Service, SessionId};
 
 /// One operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum TxnOp {
     /// An operation on one key, or on all keys under a prefix.
     Kv {
@@ -66,6 +67,7 @@ pub enum TxnOp {
 /// What is done to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are those of Consul's API")]
+#[non_exhaustive]
 pub enum KvVerb {
     Set,
     Cas,
@@ -85,6 +87,7 @@ pub enum KvVerb {
 /// What is done to an entry of the catalogue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are those of Consul's API")]
+#[non_exhaustive]
 pub enum TxnVerb {
     Get,
     Set,
@@ -104,6 +107,7 @@ pub struct TxnDone {
 
 /// The result of one operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum TxnResult {
     /// A key; the value is there only if it was asked for.
     Key(LockedEntry),

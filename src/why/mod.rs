@@ -44,7 +44,7 @@ mod tests;
 mod words;
 
 pub use decide::decide;
-pub use report::Report;
+pub use report::{Details, Report};
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -189,8 +189,6 @@ pub struct Source {
     pub failed_ago: Option<Duration>,
     /// When the next attempt begins.
     pub next_in: Option<Duration>,
-    /// What the source listed when it last gave an answer; none if it never did.
-    pub listing: Option<Listing>,
 }
 
 /// The last good answer of a source.

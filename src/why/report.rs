@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Founding, Said, Source};
+use super::{Founding, Listing, Said, Source};
 use crate::types::Reason;
 
 /// The answer to why the agent is or is not ready.
@@ -20,6 +20,14 @@ pub struct Report {
     pub is_live: bool,
     /// The sources of addresses.
     pub sources: Vec<Source>,
+}
+
+/// What `/v1/agent/why` shows in addition to a [`Report`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Details {
+    /// The last answer of each source, in the order of [`Report::sources`]; none if it gave none.
+    pub listings: Vec<Option<Listing>>,
     /// The bootstrap that the agent waits for; none on a client, and once there is a cluster.
     pub founding: Option<Founding>,
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Doing, Founding, Gap, Listing, Refused, Report, Said, Source};
+use super::{Details, Doing, Founding, Gap, Listing, Refused, Report, Said, Source};
 use crate::types::Reason;
 
 /// One of three servers that waits for the two others.
@@ -31,18 +31,24 @@ pub(crate) fn waiting() -> Report {
             }],
             failed_ago: Some(Duration::from_millis(1_500)),
             next_in: Some(Duration::from_millis(250)),
-            listing: Some(Listing {
-                count: 2,
-                is_complete: false,
-                gaps: vec![Gap {
-                    part: "page 2".to_owned(),
-                    kind: "timeout".to_owned(),
-                    error: "no answer within 10 s".to_owned(),
-                }],
-                addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
-                ago: Duration::from_millis(2_500),
-            }),
         }],
+    }
+}
+
+/// The details of [`waiting`].
+pub(crate) fn details() -> Details {
+    Details {
+        listings: vec![Some(Listing {
+            count: 2,
+            is_complete: false,
+            gaps: vec![Gap {
+                part: "page 2".to_owned(),
+                kind: "timeout".to_owned(),
+                error: "no answer within 10 s".to_owned(),
+            }],
+            addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
+            ago: Duration::from_millis(2_500),
+        })],
         founding: Some(Founding {
             expect: Some(3),
             here: vec!["s1".to_owned()],

@@ -8,6 +8,7 @@
 mod interface;
 mod paths;
 mod programs;
+mod shapes;
 mod upgrade;
 
 use std::path::PathBuf;

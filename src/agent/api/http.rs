@@ -238,7 +238,7 @@ mod tests {
                 },
                 ..Access::default()
             };
-            let client = Client::with(access)?;
+            let client = Client::with(access).unwrap();
             client.get("/v1/agent/members", "", &[]).await
         };
         ask("one-ca.pem").await.unwrap();

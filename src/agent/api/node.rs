@@ -21,7 +21,7 @@ use crate::http::{
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
 use crate::types::{Coordinate, Member, SessionId};
-use crate::why::{Report, ServerWord};
+use crate::why::{Details, Report, ServerWord};
 
 /// Answers what the API asks a running agent.
 #[derive(Debug, Clone)]
@@ -183,10 +183,14 @@ impl Node for AgentNode {
     }
 
     fn why(&self) -> Report {
+        self.parts.why.report()
+    }
+
+    fn why_details(&self) -> Details {
         let founding = self.parts.founding.as_ref();
-        Report {
+        Details {
             founding: founding.and_then(|founding| founding.stands().borrow().clone()),
-            ..self.parts.why.report()
+            listings: self.parts.why.listings(),
         }
     }
 

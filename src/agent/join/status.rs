@@ -21,7 +21,7 @@ pub(crate) struct Sight {
     busy_at: Option<Instant>,
     failed_at: Option<Instant>,
     next_at: Option<Instant>,
-    listed_at: Option<Instant>,
+    listing: Option<(Listing, Instant)>,
 }
 
 impl Sight {
@@ -38,27 +38,30 @@ impl Sight {
                 refused: Vec::new(),
                 failed_ago: None,
                 next_in: None,
-                listing: None,
             },
             busy_at: Some(Instant::now()),
             failed_at: None,
             next_at: None,
-            listed_at: None,
+            listing: None,
         }
+    }
+
+    /// The last successful answer of the source, with its age now.
+    pub(crate) fn listing(&self) -> Option<Listing> {
+        let (listing, at) = self.listing.clone()?;
+        Some(Listing {
+            ago: at.elapsed(),
+            ..listing
+        })
     }
 
     /// The state of the source now.
     pub(crate) fn now(&self) -> Source {
         let until = |at: Instant| at.saturating_duration_since(Instant::now());
-        let aged = |listing: Listing| Listing {
-            ago: self.listed_at.map_or(Duration::ZERO, |at| at.elapsed()),
-            ..listing
-        };
         Source {
             busy_for: self.busy_at.map(|at| at.elapsed()),
             failed_ago: self.failed_at.map(|at| at.elapsed()),
             next_in: self.next_at.map(until),
-            listing: self.source.listing.clone().map(aged),
             ..self.source.clone()
         }
     }
@@ -149,9 +152,8 @@ impl Seen {
                     refused: memory.refused.clone(),
                     failed_ago: None,
                     next_in: None,
-                    listing: memory.listing.as_ref().map(|(listing, _)| listing.clone()),
                 },
-                listed_at: memory.listing.as_ref().map(|(_, at)| *at),
+                listing: memory.listing.clone(),
                 busy_at: memory.busy_at.filter(|_| doing.is_busy()),
                 failed_at: failure.and(memory.failed_at),
                 next_at: memory.next_at.filter(|_| doing == Doing::Waiting),

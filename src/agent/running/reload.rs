@@ -120,6 +120,7 @@ impl Settings {
             node_meta: next.node_meta,
             definitions: next.definitions,
             tls: next.tls,
+            tls_extras: next.tls_extras,
             discard_check_output: next.discard_check_output,
             enable_agent_tls_for_checks: next.enable_agent_tls_for_checks,
             dns: DnsConfig {

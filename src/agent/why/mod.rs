@@ -22,7 +22,7 @@ use crate::agent::common::raft_view::RaftView;
 use crate::agent::join::Sight;
 use crate::agent::peers::ServerReason;
 use crate::types::{Reason, Stage};
-use crate::why::{Report, Said, decide};
+use crate::why::{Listing, Report, Said, decide};
 use facts::Gatherer;
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
@@ -126,7 +126,7 @@ impl Why {
         self.leaving.borrow().clone().unwrap_or_default()
     }
 
-    /// The reason with all details.
+    /// The reason and the state of each source.
     pub(crate) fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
@@ -136,8 +136,12 @@ impl Why {
             is_live: self.is_live(),
             sources: self.sights.borrow().iter().map(Sight::now).collect(),
             said: shown.said,
-            founding: None,
         }
+    }
+
+    /// The last answer of each source.
+    pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
+        self.sights.borrow().iter().map(Sight::listing).collect()
     }
 
     /// Returns when the reason, its text or the state of a source differs from now.

@@ -8,7 +8,8 @@ use super::Checker;
 use super::value::plain_text;
 use crate::config::error::ConfigError;
 use crate::config::http::UNIX;
-use crate::config::{ApiAddress, Ports, TlsBlocks};
+use crate::config::{ApiAddress, Ports};
+use crate::tls;
 
 /// The checked settings.
 pub(super) struct Addresses {
@@ -21,6 +22,7 @@ pub(super) struct Addresses {
     pub(super) dns: Vec<IpAddr>,
     pub(super) dns_port: Option<u16>,
     pub(super) ports: Ports,
+    pub(super) https_port: Option<u16>,
 }
 
 impl Checker<'_> {
@@ -55,8 +57,8 @@ impl Checker<'_> {
                 server: self.port("ports.server"),
                 serf_lan: self.port("ports.serf_lan"),
                 http: self.optional_port("ports.http"),
-                https: self.optional_port("ports.https").filter(|port| *port > 0),
             },
+            https_port: self.optional_port("ports.https").filter(|port| *port > 0),
         };
         self.check_clashes(&addresses);
         addresses
@@ -197,14 +199,13 @@ impl Checker<'_> {
 
     /// HTTPS needs a certificate. Without one the port stays closed, with a warning; if it would be
     /// the only API, that is an error.
-    pub(super) fn check_https(&mut self, tls: &TlsBlocks, addresses: &Addresses) {
+    pub(super) fn check_https(&mut self, tls: &tls::Settings, addresses: &Addresses) {
         const LACKS: &str = "needs a certificate; set cert_file and key_file in tls.https";
-        let Ports { http, https, .. } = addresses.ports;
-        let is_ready = https.is_none() || tls.of_https().cert_file.is_some();
+        let is_ready = addresses.https_port.is_none() || tls.cert_file.is_some();
         let Some(value) = self.find("ports.https").filter(|_| !is_ready).cloned() else {
             return;
         };
-        if http.is_none() {
+        if addresses.ports.http.is_none() {
             self.refuse("ports.https", &value, LACKS);
         } else {
             let text = format!("nothing is served over HTTPS: ports.https {LACKS}");
@@ -238,7 +239,12 @@ impl Checker<'_> {
                 Some(ports.serf_lan),
             ),
             on("HTTP", "ports.http", &ips(&addresses.http), ports.http),
-            on("HTTPS", "ports.https", &ips(&addresses.https), ports.https),
+            on(
+                "HTTPS",
+                "ports.https",
+                &ips(&addresses.https),
+                addresses.https_port,
+            ),
             on("DNS", "ports.dns", &addresses.dns, addresses.dns_port),
         ];
         for (name, key, addr) in all.into_iter().flatten() {

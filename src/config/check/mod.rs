@@ -50,9 +50,9 @@ impl Checker<'_> {
         let datacenter = self.datacenter();
         let (node_meta, data_dir) = (self.node_meta(), self.data_dir());
         let joining = self.joining();
-        let tls = self.trust(founding.mode);
+        let (tls, tls_extras) = self.trust(founding.mode);
         let addresses = self.addresses();
-        self.check_https(&tls, &addresses);
+        self.check_https(&tls.of_https(&tls_extras), &addresses);
         let dns = self.dns(&addresses);
         let on_server = founding.mode == Mode::Server;
         let auto_reload_config = self.get("auto_reload_config");
@@ -86,6 +86,7 @@ impl Checker<'_> {
             disable_keyring_file: self.get("disable_keyring_file"),
             disable_coordinates: self.get("disable_coordinates"),
             tls,
+            tls_extras,
             bind_addr: addresses.bind,
             tagged_addresses: self.tagged_addresses(addresses.advertise),
             advertise_addr: addresses.advertise,
@@ -96,6 +97,7 @@ impl Checker<'_> {
             unix_sockets: self.unix_sockets(),
             http: self.http(),
             ports: addresses.ports,
+            https_port: addresses.https_port,
             dns,
             ui: self.ui(),
             definitions: self.definitions(),

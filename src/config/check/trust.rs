@@ -4,13 +4,12 @@ use figment::value::Value;
 
 use super::Checker;
 use crate::config::error::ConfigError;
-use crate::config::{Mode, TlsBlock, TlsBlocks};
+use crate::config::{Mode, TlsBlock, TlsBlocks, TlsExtras};
 use crate::tls::{self, MinVersion};
 
 /// The names of the settings in one block.
 struct Keys {
     ca_file: &'static str,
-    ca_path: &'static str,
     cert_file: &'static str,
     key_file: &'static str,
     min_version: &'static str,
@@ -24,7 +23,6 @@ macro_rules! keys {
     ($block:literal) => {
         Keys {
             ca_file: concat!($block, ".ca_file"),
-            ca_path: concat!($block, ".ca_path"),
             cert_file: concat!($block, ".cert_file"),
             key_file: concat!($block, ".key_file"),
             min_version: concat!($block, ".tls_min_version"),
@@ -38,17 +36,23 @@ macro_rules! keys {
 impl Checker<'_> {
     /// Checks the blocks, and the resulting settings for the server port. The files are read when
     /// the agent starts.
-    pub(super) fn trust(&mut self, mode: Mode) -> TlsBlocks {
+    pub(super) fn trust(&mut self, mode: Mode) -> (TlsBlocks, TlsExtras) {
         let blocks = TlsBlocks {
             defaults: self.tls_block(&keys!("tls.defaults")),
             internal_rpc: self.tls_block(&keys!("tls.internal_rpc")),
+        };
+        let extras = TlsExtras {
             https: self.tls_block(&keys!("tls.https")),
+            defaults_ca_path: self.get("tls.defaults.ca_path"),
+            internal_rpc_ca_path: self.get("tls.internal_rpc.ca_path"),
+            https_ca_path: self.get("tls.https.ca_path"),
         };
         // The server's name does not matter for these checks.
-        let rpc = blocks.of_rpc(mode, String::new());
+        let rpc = blocks.of_rpc(&extras, mode, String::new());
         // Without a certificate the port stays closed; another check warns about that.
         let has_https = self.find("ports.https").and_then(Value::to_i128) > Some(0);
-        let https = Some(blocks.of_https()).filter(|https| has_https && https.cert_file.is_some());
+        let https =
+            Some(blocks.of_https(&extras)).filter(|https| has_https && https.cert_file.is_some());
         let rpc_wrong = contradictions(&rpc);
         let https_wrong = https.as_ref().map(contradictions);
         let mut told = Vec::new();
@@ -64,13 +68,12 @@ impl Checker<'_> {
                 });
             }
         }
-        blocks
+        (blocks, extras)
     }
 
     fn tls_block(&mut self, keys: &Keys) -> TlsBlock {
         TlsBlock {
             ca_file: self.get(keys.ca_file),
-            ca_path: self.get(keys.ca_path),
             cert_file: self.get(keys.cert_file),
             key_file: self.get(keys.key_file),
             min_version: self.parse(keys.min_version, min_version),

@@ -118,7 +118,7 @@ pub(super) const ROWS: &[Setting] = &[
         "ports.https",
         Kind::Integer,
         Addresses,
-        |c| json!(c.ports.https.map_or(-1, i32::from)),
+        |c| json!(c.https_port.map_or(-1, i32::from)),
         "Port for the HTTP API over TLS. -1: none. Needs cert_file and key_file in tls.https or tls.defaults.",
     )
     .flag("https-port")

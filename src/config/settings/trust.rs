@@ -21,7 +21,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.defaults.ca_path",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.defaults.ca_path),
+        |c| json!(c.tls_extras.defaults_ca_path),
         "Folder with such files, used if there is no ca_file.",
     )
     .was(&["ca_path"])
@@ -96,7 +96,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.internal_rpc.ca_path",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.internal_rpc.ca_path),
+        |c| json!(c.tls_extras.internal_rpc_ca_path),
         "As tls.defaults.ca_path, which it overrides for the server port.",
     )
     .reloaded(),
@@ -154,7 +154,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.https.ca_file",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.https.ca_file),
+        |c| json!(c.tls_extras.https.ca_file),
         "As tls.defaults.ca_file, which it overrides for the API over HTTPS: the CA certificates that clients' certificates must be signed by.",
     )
     .reloaded(),
@@ -162,7 +162,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.https.ca_path",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.https.ca_path),
+        |c| json!(c.tls_extras.https_ca_path),
         "As tls.defaults.ca_path, which it overrides for the API over HTTPS.",
     )
     .reloaded(),
@@ -170,7 +170,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.https.cert_file",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.https.cert_file),
+        |c| json!(c.tls_extras.https.cert_file),
         "As tls.defaults.cert_file, which it overrides for the API over HTTPS. Without either, ports.https stays closed.",
     )
     .reloaded(),
@@ -178,7 +178,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.https.key_file",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.https.key_file),
+        |c| json!(c.tls_extras.https.key_file),
         "As tls.defaults.key_file, which it overrides for the API over HTTPS.",
     )
     .reloaded(),
@@ -186,7 +186,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.https.tls_min_version",
         Kind::Text,
         Trust,
-        |c| json!(c.tls.https.min_version.map(MinVersion::as_str)),
+        |c| json!(c.tls_extras.https.min_version.map(MinVersion::as_str)),
         "As tls.defaults.tls_min_version, which it overrides for the API over HTTPS.",
     )
     .reloaded(),
@@ -194,7 +194,7 @@ pub(super) const ROWS: &[Setting] = &[
         "tls.https.verify_incoming",
         Kind::Switch,
         Trust,
-        |c| json!(c.tls.https.verify_incoming),
+        |c| json!(c.tls_extras.https.verify_incoming),
         "Accept only API clients with a certificate signed by the CA. Without it, tls.defaults.verify_incoming.",
     )
     .was(&["verify_incoming_https"])

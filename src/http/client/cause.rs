@@ -9,6 +9,18 @@ use rustls::{AlertDescription, CertificateError};
 use super::url::host_and_port;
 use crate::tls::TlsError;
 
+/// Why a client cannot be created from an [`Access`](super::Access).
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AccessError {
+    /// A certificate file or server name cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// Any other cause, such as an invalid address.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
@@ -26,9 +38,6 @@ pub enum ClientError {
         /// The path below the endpoint.
         path: String,
     },
-    /// A certificate file or server name cannot be used.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
     /// A token that cannot be sent in a header.
     #[error("the token holds a character that cannot be sent in a header")]
     Token,

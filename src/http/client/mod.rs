@@ -18,8 +18,8 @@ use bytes::{Bytes, BytesMut};
 use reqwest::{Method, Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
 
-pub use cause::ClientError;
 use cause::innermost;
+pub use cause::{AccessError, ClientError};
 pub use plain::plain_http;
 use silence::Patience;
 pub(super) use url::encode_path;
@@ -151,14 +151,22 @@ impl Client {
             token,
             ..Access::default()
         })
+        .map_err(|error| match error {
+            AccessError::Client(error) => error,
+            AccessError::Tls(error) => ClientError::Sent {
+                verb: "Get",
+                url: address.unwrap_or(ADDRESS_DEFAULT).to_owned(),
+                why: error.to_string(),
+            },
+        })
     }
 
     /// Creates a client.
     ///
     /// # Errors
-    /// [`ClientError::Address`] for an invalid address, [`ClientError::Tls`] for a file that cannot
+    /// [`ClientError::Address`] for an invalid address, [`AccessError::Tls`] for a file that cannot
     /// be used.
-    pub fn with(access: Access) -> Result<Self, ClientError> {
+    pub fn with(access: Access) -> Result<Self, AccessError> {
         let address = access.address.as_deref().unwrap_or(ADDRESS_DEFAULT);
         let Place { base, socket } = place(address, access.wants_tls)?;
         let failed = |why| ClientError::Sent {

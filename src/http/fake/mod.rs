@@ -25,7 +25,7 @@ use crate::types::{
     Announcement, AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId, Role,
     ServerRole, SessionId,
 };
-use crate::why::{Report, Said, ServerWord};
+use crate::why::{Details, Report, Said, ServerWord};
 
 /// A simulated agent: server `s1` of three, with a client `web1`.
 #[derive(Debug)]
@@ -368,6 +368,10 @@ impl Node for FakeNode {
 
     fn why(&self) -> Report {
         self.report.lock().unwrap().clone()
+    }
+
+    fn why_details(&self) -> Details {
+        crate::why::testing::details()
     }
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {

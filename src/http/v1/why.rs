@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::why_shape::{ServerWhyJson, WhyJson};
+use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
 /// How often a blocking request checks the answer when no event reports a change: no event reports
 /// that the main loop hangs. Chosen: after this time, the loop counts as hanging.
@@ -23,7 +23,7 @@ pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Resul
         let until = Instant::now() + ask.params.wait(ask.draw)?;
         loop {
             let changed = behind.node.why_changed();
-            let shape = WhyJson::from(behind.node.why());
+            let shape = DetailedWhyJson::new(behind.node.why(), behind.node.why_details());
             let hash = shape.content_hash();
             let left = until.saturating_duration_since(Instant::now());
             if ask.params.filled("hash") != Some(&hash) || left.is_zero() {

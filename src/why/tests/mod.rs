@@ -71,7 +71,6 @@ fn source(name: &str, failure: Option<Reason>) -> Source {
         refused: Vec::new(),
         failed_ago: None,
         next_in: None,
-        listing: None,
     }
 }
 
