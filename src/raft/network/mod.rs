@@ -77,3 +77,13 @@ pub trait Transport: Send + Sync + 'static {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Bytes, TransportError>>;
 }
+
+/// A request for a vote, as it is sent.
+#[cfg(test)]
+pub(super) fn vote_request(
+    target: RaftId,
+    rpc: openraft::raft::VoteRequest<super::type_config::TypeConfig>,
+) -> Bytes {
+    let request = message::Request::Vote(rpc);
+    message::pack(&message::Envelope { target, request }).unwrap()
+}

@@ -1,6 +1,11 @@
 //! Reads are as fresh as asked, or refused.
 
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::VoteRequest;
+
 use super::*;
+use crate::raft::network::vote_request;
+use crate::raft::type_config::Vote;
 use crate::raft::{Freshness, ReadError};
 
 #[tokio::test]
@@ -99,4 +104,19 @@ async fn voters_that_were_started_again_elect_nobody_while_a_leader_relies_on_th
     put_through_any(&back, "unseen by the old leader").await;
     let read = within(old.read_barrier(Freshness::Lease)).await;
     assert_eq!(read, Err(ReadError::NoQuorum));
+
+    // The election above may outlast the lease even if nobody waits, so ask for a vote directly.
+    // Load can only delay the answer.
+    let voter = back.pop().unwrap();
+    let target = voter.status().id;
+    let last_log_id = old.inner.metrics.borrow_watched().last_applied;
+    let request = VoteRequest::new(Vote::new(1, old.status().id), last_log_id);
+    cluster.stop(voter).await;
+    let began = tokio::time::Instant::now();
+    let voter = cluster.start(target).await;
+    within(voter.handle(vote_request(target, request)))
+        .await
+        .unwrap();
+    let waited = began.elapsed();
+    assert!(waited >= cluster.config.timers().restart(), "{waited:?}");
 }
