@@ -5,6 +5,9 @@ use std::io;
 use super::place::Place;
 use super::{DataDir, DataDirError, disk};
 
+/// The name and the content of a file.
+type NamedFile = (String, Vec<u8>);
+
 impl DataDir {
     /// The names and contents of a folder's files, skipping oversized files and other kinds of
     /// entry. Empty if the folder is missing or the storage is not a real directory.
@@ -12,7 +15,7 @@ impl DataDir {
     /// # Errors
     ///
     /// [`DataDirError::Io`].
-    pub fn files(&self, folder: &str) -> Result<Vec<(String, Vec<u8>)>, DataDirError> {
+    pub fn files(&self, folder: &str) -> Result<Vec<NamedFile>, DataDirError> {
         let Place::Disk { dir, .. } = &*self.place else {
             return Ok(Vec::new());
         };

@@ -283,8 +283,11 @@ fn http(from: &mut Loose) -> Result<HttpProbe, DefinitionError> {
     })
 }
 
+/// The name and the value of a header.
+type Header = (String, String);
+
 /// Lists of values by name; a single value counts as a list of one.
-pub(super) fn headers(from: Option<Value>) -> Result<Vec<(String, String)>, DefinitionError> {
+pub(super) fn headers(from: Option<Value>) -> Result<Vec<Header>, DefinitionError> {
     let wrong = || DefinitionError::Shape("Header: an object of lists of texts is expected".into());
     let by_name = match from {
         None => return Ok(Vec::new()),

@@ -119,5 +119,7 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Way)> {
 fn client(addr: &SockaddrStorage) -> Option<SocketAddr> {
     let short = addr.as_sockaddr_in().map(|addr| SocketAddrV4::from(*addr));
     let long = addr.as_sockaddr_in6().map(|addr| SocketAddrV6::from(*addr));
-    short.map(SocketAddr::V4).or(long.map(SocketAddr::V6))
+    short
+        .map(SocketAddr::V4)
+        .or_else(|| long.map(SocketAddr::V6))
 }

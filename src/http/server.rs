@@ -29,6 +29,7 @@ use super::door::{Door, Origin, Visitor};
 use super::endpoint::Behind;
 use super::node::Node;
 use crate::host::{Refused, descriptor_share};
+use crate::tls::Tls;
 
 /// The most connections, and at most a third of the file descriptors. Further ones are closed.
 /// Chosen: a blocking query holds a connection, and proxies watch thousands of services.
@@ -161,18 +162,23 @@ impl Api {
             };
             let (api, tls) = (self.clone(), door.tls().cloned());
             connections.spawn(async move {
-                match (visitor, tls) {
-                    (Visitor::Tcp(stream), None) => api.talk(stream, origin).await,
-                    (Visitor::Unix(stream), None) => api.talk(stream, origin).await,
-                    (visitor, Some(tls)) => {
-                        let within = api.behind.node.http().handshake_within;
-                        if let Some(stream) = visitor.seal(&tls, within).await {
-                            api.talk(stream, origin).await;
-                        }
-                    }
-                }
+                api.attend(visitor, tls, origin).await;
                 drop(place);
             });
+        }
+    }
+
+    /// Serves one connection, after the handshake if it uses TLS.
+    async fn attend(self, visitor: Visitor, tls: Option<Tls>, origin: Origin) {
+        match (visitor, tls) {
+            (Visitor::Tcp(stream), None) => self.talk(stream, origin).await,
+            (Visitor::Unix(stream), None) => self.talk(stream, origin).await,
+            (visitor, Some(tls)) => {
+                let within = self.behind.node.http().handshake_within;
+                if let Some(stream) = visitor.seal(&tls, within).await {
+                    self.talk(stream, origin).await;
+                }
+            }
         }
     }
 

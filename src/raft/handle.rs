@@ -96,8 +96,8 @@ impl Raft {
         let began = Instant::now();
         let settings = Arc::new(config.to_openraft()?);
         let timers = config.timers();
-        let place = storage.clone();
-        let opened = storage.work(move || open_stores(&place, own)).await;
+        let on_worker = storage.clone();
+        let opened = storage.work(move || open_stores(&on_worker, own)).await;
         let (log, closed, snapshots) = opened?;
         let log_failure = log.failure().map_err(|error| RaftError::restore(&error))?;
         let voted = log.voted();

@@ -225,8 +225,8 @@ mod tests {
     fn nothing_is_left_of_those_who_went() {
         let watchers = Arc::new(Watchers::default());
         let waiting = [below("a"), below("a"), Interest::Topics(vec![Topic::Nodes])];
-        let watches = waiting.map(|interest| watchers.enter(interest));
-        drop(watches);
+        let entered = waiting.map(|interest| watchers.enter(interest));
+        drop(entered);
         let left = watchers.lock();
         assert!(left.by_topic.is_empty() && left.by_prefix.is_empty() && left.lengths.is_empty());
         assert_eq!(watchers.count.load(Ordering::Acquire), 0);

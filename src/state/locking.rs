@@ -9,6 +9,9 @@ use super::locks::Lock;
 use super::{Applied, State};
 use crate::types::{Health, Session, SessionBehavior, SessionId};
 
+/// A key, with the value and the flags to write to it.
+pub(super) type KeyWrite<'a> = (&'a str, (&'a Bytes, u64));
+
 impl State {
     /// Begins a session, if its node is there and none of its checks is critical.
     pub(super) fn begin_session(
@@ -66,8 +69,7 @@ impl State {
     pub(super) fn lock_key(
         &mut self,
         index: u64,
-        key: &str,
-        content: (&Bytes, u64),
+        (key, content): KeyWrite<'_>,
         session: SessionId,
         changes: &mut Changes,
     ) -> Applied {
@@ -83,15 +85,14 @@ impl State {
                 count: old.count.saturating_add(1),
             },
         };
-        self.write_locked(index, key, content, (old, lock), changes)
+        self.write_locked(index, (key, content), (old, lock), changes)
     }
 
     /// Writes a key and gives up its lock; `Mismatch` if the session does not hold it.
     pub(super) fn unlock_key(
         &mut self,
         index: u64,
-        key: &str,
-        content: (&Bytes, u64),
+        (key, content): KeyWrite<'_>,
         session: SessionId,
         changes: &mut Changes,
     ) -> Applied {
@@ -103,14 +104,13 @@ impl State {
             session: None,
             count: old.count,
         };
-        self.write_locked(index, key, content, (old, free), changes)
+        self.write_locked(index, (key, content), (old, free), changes)
     }
 
     fn write_locked(
         &mut self,
         index: u64,
-        key: &str,
-        content: (&Bytes, u64),
+        (key, content): KeyWrite<'_>,
         (old, lock): (Lock, Lock),
         changes: &mut Changes,
     ) -> Applied {

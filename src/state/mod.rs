@@ -93,7 +93,7 @@ impl State {
                 value,
                 flags,
                 cas,
-            } => return self.set_key(index, key, (value, *flags), *cas, changes),
+            } => return self.set_key(index, (key, (value, *flags)), *cas, changes),
             Command::KvDelete { key, cas } => return self.delete_key(index, key, *cas, changes),
             Command::KvDeleteTree { prefix } => self.delete_tree(index, prefix, changes),
             Command::KvLock {
@@ -105,9 +105,9 @@ impl State {
             } => {
                 let content = (value, *flags);
                 return if *is_release {
-                    self.unlock_key(index, key, content, *session, changes)
+                    self.unlock_key(index, (key, content), *session, changes)
                 } else {
-                    self.lock_key(index, key, content, *session, changes)
+                    self.lock_key(index, (key, content), *session, changes)
                 };
             }
             Command::Txn(ops) => return self.transact(index, ops, changes),

@@ -11,6 +11,8 @@ use super::{
 };
 use crate::types::{Health, NodeId, Service};
 
+type NodeWithChecks = (Arc<CatalogNode>, Vec<CheckEntry>);
+
 impl State {
     /// The number of keys.
     pub(crate) fn key_count(&self) -> usize {
@@ -75,7 +77,7 @@ impl State {
             let all = self.tables.catalog.all_places();
             all.map(|(_, node, id)| (node, id)).collect()
         };
-        let mut nodes: BTreeMap<&Key, (Arc<CatalogNode>, Vec<CheckEntry>)> = BTreeMap::new();
+        let mut nodes: BTreeMap<&Key, NodeWithChecks> = BTreeMap::new();
         let mut instances = Vec::with_capacity(places.len());
         for (node, id) in places {
             let catalog = &self.tables.catalog;

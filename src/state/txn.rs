@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::catalog::lower;
 use super::changes::{Changes, Topic};
 use super::key::Key;
+use super::locking::KeyWrite;
 use super::{Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State};
 use crate::types::{Check, Service, SessionId};
 
@@ -186,29 +187,27 @@ impl State {
             KvVerb::Get => return self.read_key(key, false),
             KvVerb::GetOrEmpty => return self.read_key(key, true),
             KvVerb::GetTree => {
-                let all = self.kv.list(key).into_iter();
-                return Ok(all
-                    .map(|entry| TxnResult::Key(self.locked(entry)))
-                    .collect());
+                let result = |entry| TxnResult::Key(self.locked(entry));
+                return Ok(self.kv.list(key).into_iter().map(result).collect());
             }
             KvVerb::CheckIndex | KvVerb::CheckSession | KvVerb::CheckNotExists => {
                 self.compare_key(*verb, key, *cas, session.ok())?;
             }
             KvVerb::Set => {
-                self.set_key(index, key, content, None, changes);
+                self.set_key(index, (key, content), None, changes);
             }
             KvVerb::Cas => {
-                let applied = self.set_key(index, key, content, Some(*cas), changes);
+                let applied = self.set_key(index, (key, content), Some(*cas), changes);
                 held(&applied, || stale("set"))?;
             }
             KvVerb::Lock => {
-                let applied = self.lock_key(index, key, content, session?, changes);
+                let applied = self.lock_key(index, (key, content), session?, changes);
                 held(&applied, || {
                     format!("failed to lock key {key:?}, lock is already held")
                 })?;
             }
             KvVerb::Unlock => {
-                let applied = self.unlock_key(index, key, content, session?, changes);
+                let applied = self.unlock_key(index, (key, content), session?, changes);
                 held(&applied, || {
                     format!(
                         "failed to unlock key {key:?}, lock isn't held, or is held by another session"
@@ -412,8 +411,7 @@ impl State {
     pub(super) fn set_key(
         &mut self,
         index: u64,
-        key: &str,
-        content: (&Bytes, u64),
+        (key, content): KeyWrite<'_>,
         cas: Option<u64>,
         changes: &mut Changes,
     ) -> Applied {

@@ -122,7 +122,7 @@ impl LogFile {
             .path
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
-        let entries = fs::read_dir(folder.unwrap_or(Path::new(".")))?;
+        let entries = fs::read_dir(folder.unwrap_or_else(|| Path::new(".")))?;
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let mut old: Vec<(u128, PathBuf)> = paths
             .filter_map(|path| Some((time(&path)?, path)))

@@ -43,6 +43,7 @@ impl Outputs {
     }
 
     /// Also writes to syslog, whenever a daemon is listening.
+    #[must_use]
     pub fn with_syslog(self, facility: Facility) -> Self {
         Self {
             syslog: Some(Mutex::new(Syslog::new(facility))),
@@ -78,17 +79,17 @@ impl<'a> MakeWriter<'a> for Outputs {
 
 impl Write for LineWriter<'_> {
     /// A failing output does not affect the others.
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let printed = io::stdout().write_all(line);
+    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
+        let printed = io::stdout().write_all(buf);
         if let Some(file) = &self.outputs.file {
             let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
-            drop(file.write_line(line));
+            drop(file.write_line(buf));
         }
         if let Some(syslog) = &self.outputs.syslog {
             let mut syslog = syslog.lock().unwrap_or_else(PoisonError::into_inner);
-            syslog.send(self.level, line);
+            syslog.send(self.level, buf);
         }
-        printed.map(|()| line.len())
+        printed.map(|()| buf.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

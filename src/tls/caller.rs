@@ -53,7 +53,7 @@ impl Caller {
                 let chain = files::certificates("cert_file", cert)?;
                 builder
                     .with_client_auth_cert(chain, files::key(key)?)
-                    .map_err(|error| unfit(&error, &self.cert_file, &self.key_file))
+                    .map_err(|error| unfit(&error, self.cert_file.as_ref(), self.key_file.as_ref()))
             }
             (None, None) => Ok(builder.with_no_client_auth()),
             _one_of_two => Err(TlsError::Missing(

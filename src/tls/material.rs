@@ -141,7 +141,11 @@ impl Loader<'_> {
     }
 
     fn unfit(&self, error: &Error) -> TlsError {
-        unfit(error, &self.settings.cert_file, &self.settings.key_file)
+        unfit(
+            error,
+            self.settings.cert_file.as_ref(),
+            self.settings.key_file.as_ref(),
+        )
     }
 
     fn unfit_roots(&self, why: &str) -> TlsError {
@@ -155,8 +159,8 @@ impl Loader<'_> {
 }
 
 /// Converts a rustls error about a certificate or key to an error that names the file at fault.
-pub(super) fn unfit(error: &Error, cert: &Option<PathBuf>, key: &Option<PathBuf>) -> TlsError {
-    let [cert, key] = [cert, key].map(|path| path.clone().unwrap_or_default());
+pub(super) fn unfit(error: &Error, cert: Option<&PathBuf>, key: Option<&PathBuf>) -> TlsError {
+    let [cert, key] = [cert, key].map(|path| path.cloned().unwrap_or_default());
     match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => content(
             "key_file",

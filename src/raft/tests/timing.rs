@@ -18,10 +18,10 @@ async fn replaced(lose: impl AsyncFn(&Cluster, Raft)) -> Vec<Duration> {
         // Some time after the last heartbeat.
         tokio::time::sleep(Duration::from_millis(1_000 + 15 * round)).await;
         let rest = without(&nodes, &old);
-        let lost = tokio::time::Instant::now();
+        let began = tokio::time::Instant::now();
         lose(&cluster, old).await;
         put_through_any(&rest, "after").await;
-        took.push(lost.elapsed());
+        took.push(began.elapsed());
     }
     took.sort();
     took
