@@ -148,7 +148,7 @@ impl Kv {
 
     fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Row> {
         let prefix = prefix.as_bytes();
-        let from: (Bound<&[u8]>, Bound<&[u8]>) = (Bound::Included(prefix), Bound::Unbounded);
+        let from = (Bound::Included(prefix), Bound::Unbounded);
         let from_there = self.rows.0.range::<_, [u8]>(from);
         from_there.take_while(move |row| row.key_bytes().starts_with(prefix))
     }

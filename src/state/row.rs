@@ -199,6 +199,6 @@ mod tests {
     fn rows_are_sorted_by_key_whatever_its_length() {
         let long = "a".repeat(200);
         let both = rows("b", b"").0.union(rows(&long, b"").0);
-        assert_eq!(Vec::from_iter(both.iter().map(Row::key)), [&long, "b"]);
+        assert_eq!(both.iter().map(Row::key).collect::<Vec<_>>(), [&long, "b"]);
     }
 }

@@ -58,6 +58,10 @@ pub(super) fn on_node(node: &str, service: Option<Service>, checks: Vec<Check>) 
     }])
 }
 
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "the service of a registration is optional"
+)]
 pub(super) fn service(id: &str, name: &str) -> Option<Service> {
     Some(Service {
         id: id.to_owned(),
@@ -519,7 +523,7 @@ fn a_transaction_that_fails_in_one_operation_changes_nothing() {
     ) else {
         panic!();
     };
-    let values: Vec<(&str, u64, &[u8])> = done
+    let values: Vec<_> = done
         .results
         .iter()
         .map(|result| match result {

@@ -169,7 +169,7 @@ mod tests {
         let names = names(dir.path());
         assert_eq!(names.len(), 4, "{names:?}");
         assert!(
-            names[0].starts_with("a-") && names[0].ends_with(".txt"),
+            names[0].starts_with("a-") && Path::new(&names[0]).extension().unwrap() == "txt",
             "{names:?}"
         );
         let text = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap();

@@ -29,7 +29,7 @@ async fn tab_to(tab: &Tab, name: &str) {
 
 #[tokio::test]
 async fn all_is_done_with_the_keyboard_alone() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("greeting", b"hello").await;
     let tab = browser.tab().await;
@@ -80,7 +80,7 @@ async fn all_is_done_with_the_keyboard_alone() {
 
 #[tokio::test]
 async fn every_control_has_a_name_every_page_one_heading_and_every_table_headers() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| cluster(asked, "web")).await;
@@ -144,7 +144,7 @@ const CONTRAST: &str = "(() => {
 
 #[tokio::test]
 async fn every_text_stands_out_in_light_and_dark_and_states_are_words() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| cluster(asked, "web")).await;
@@ -176,7 +176,7 @@ async fn every_text_stands_out_in_light_and_dark_and_states_are_words() {
 
 #[tokio::test]
 async fn on_a_narrow_screen_only_tables_scroll_sideways() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     let long = "a-long-name-without-any-place-to-break-it-anywhere-else";

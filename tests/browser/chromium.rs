@@ -44,7 +44,7 @@ pub(crate) struct Wire {
 }
 
 impl Browser {
-    pub(crate) async fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let profile = tempfile::tempdir().unwrap();
         // Chromium uses the file descriptors 3 and 4.
         let mut words = Command::new("sh");

@@ -10,7 +10,7 @@ use crate::world::World;
 
 #[tokio::test]
 async fn a_foreign_page_cannot_hand_leadership_on() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     // Any page of another origin, even an empty one.
     let foreign = Proxy::start("/nothing", agent.api()).await;
@@ -44,7 +44,7 @@ async fn a_foreign_page_cannot_hand_leadership_on() {
 
 #[tokio::test]
 async fn without_scripts_the_page_names_the_command_and_off_it_says_how_to_turn_it_on() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.call(

@@ -6,13 +6,14 @@ use crate::chromium::Browser;
 use crate::world::World;
 
 /// Escapes a key as one segment of a path.
-fn part(key: &str) -> String {
-    key.bytes().map(|byte| format!("%{byte:02X}")).collect()
+pub(crate) fn part(key: &str) -> String {
+    let escapes: Vec<_> = key.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    escapes.concat()
 }
 
 #[tokio::test]
 async fn every_name_is_created_opened_saved_and_deleted_and_no_other_key_changes() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("b", b"other").await;
     agent.put("a%2Fb", b"other").await;
@@ -62,7 +63,7 @@ async fn every_name_is_created_opened_saved_and_deleted_and_no_other_key_changes
 
 #[tokio::test]
 async fn a_key_is_found_through_its_folders_whatever_they_are_named() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     for (key, steps) in [
@@ -87,7 +88,7 @@ async fn a_key_is_found_through_its_folders_whatever_they_are_named() {
 
 #[tokio::test]
 async fn a_folder_goes_with_what_is_in_it_and_nothing_else_once_its_name_is_typed() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     for key in ["a/1", "a/../2", "a/b/3", "ab", "b"] {
         agent.put(&part(key), b"").await;

@@ -50,7 +50,7 @@ async fn heading_is(tab: &Tab, heading: &str) {
 
 #[tokio::test]
 async fn each_of_consuls_links_leads_to_its_object_and_the_history_keeps_it() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| cluster(asked, "web")).await;
@@ -85,7 +85,7 @@ async fn each_of_consuls_links_leads_to_its_object_and_the_history_keeps_it() {
 
 #[tokio::test]
 async fn below_a_proxys_prefix_nothing_leaves_it() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("a%2Fb", b"one").await;
     let proxy = Proxy::start("/a/b", agent.api()).await;

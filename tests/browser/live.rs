@@ -15,7 +15,7 @@ const HEARD: &str = "(() => { window.heard = []; const line = document.querySele
 
 #[tokio::test]
 async fn one_of_three_servers_says_why_it_waits_and_becomes_ready_without_a_reload() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let first = world.of_three(1);
     let tab = browser.tab().await;
     // The page can be opened only once the agent listens.
@@ -65,7 +65,7 @@ async fn one_of_three_servers_says_why_it_waits_and_becomes_ready_without_a_relo
 
 #[tokio::test]
 async fn a_source_that_fails_tells_its_error_in_full_and_counts_down_to_its_next_attempt() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let [key, other] = ["MTIzNDU2Nzg5MDEyMzQ1Ng==", "NjU0MzIxMDk4NzY1NDMyMQ=="];
     let _other = world.agent(
         2,
@@ -120,7 +120,7 @@ async fn a_source_that_fails_tells_its_error_in_full_and_counts_down_to_its_next
 
 #[tokio::test]
 async fn an_agent_that_is_killed_is_told_within_seconds_and_comes_back_by_itself() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let mut agent = world.alone().await;
     let tab = browser.tab().await;
     tab.open(&agent.page("")).await;
@@ -145,7 +145,7 @@ async fn an_agent_that_is_killed_is_told_within_seconds_and_comes_back_by_itself
 
 #[tokio::test]
 async fn an_agent_that_never_answers_leaves_the_rest_of_the_page_usable() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     let hang = Duration::from_mins(1);

@@ -159,7 +159,7 @@ fn waiting(word: &str) -> Value {
 
 /// The paths of all pages, for a cluster in which everything has the name `word`.
 pub(crate) fn pages(word: &str) -> Vec<String> {
-    let word: String = word.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let word = crate::keys::part(word);
     let fixed = [
         "",
         "dc1/server-status",

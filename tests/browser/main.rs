@@ -7,8 +7,8 @@
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a test panics after an unexpected result, and prints numbers"
+    clippy::expect_used,
+    reason = "a test panics after an unexpected result"
 )]
 
 mod access;

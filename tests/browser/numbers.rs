@@ -13,7 +13,7 @@ use crate::world::World;
 
 #[tokio::test]
 async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| {
@@ -65,7 +65,7 @@ async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth(
 
 #[tokio::test]
 async fn the_first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_second() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let servers = [1, 2, 3].map(|n| world.of_three(n));
     servers[0].ready().await;
     for batch in 0..10 {
@@ -92,7 +92,7 @@ async fn the_first_page_of_three_servers_and_a_thousand_nodes_is_complete_within
 
 #[tokio::test]
 async fn of_a_hundred_thousand_keys_a_thousand_are_shown_and_typing_asks_the_server() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| {
@@ -159,7 +159,7 @@ fn changing(asked: &Asked, answers: &AtomicUsize, faster: u32) -> Option<Made> {
 
 #[tokio::test]
 async fn twenty_changes_move_nothing_under_the_readers_hand() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     faster(&tab, 20).await;
@@ -196,7 +196,7 @@ async fn twenty_changes_move_nothing_under_the_readers_hand() {
 #[tokio::test]
 async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
     const FASTER: u32 = 200;
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     faster(&tab, FASTER).await;

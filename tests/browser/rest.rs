@@ -36,7 +36,7 @@ pub(crate) async fn passes(tab: &Tab, span: Duration) {
 #[tokio::test]
 async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
     const FASTER: u32 = 10;
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     faster(&tab, FASTER).await;
@@ -88,7 +88,7 @@ async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
 
 #[tokio::test]
 async fn eight_tabs_that_are_open_at_once_all_load() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let mut tabs = Vec::new();
     for _ in 0..8 {

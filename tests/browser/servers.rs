@@ -8,7 +8,7 @@ use crate::world::World;
 
 #[tokio::test]
 async fn a_voter_that_is_killed_is_named_with_how_many_more_may_fail() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let (first, second) = (world.of_three(1), world.of_three(2));
     let mut third = world.of_three(3);
     first.ready().await;
@@ -25,7 +25,7 @@ async fn a_voter_that_is_killed_is_named_with_how_many_more_may_fail() {
 
 #[tokio::test]
 async fn each_way_in_which_gossip_and_raft_differ_has_its_words() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| {

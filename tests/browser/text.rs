@@ -8,7 +8,7 @@ use crate::world::World;
 
 #[tokio::test]
 async fn hostile_text_is_shown_letter_by_letter_and_does_nothing() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     for (word, shown) in [
@@ -42,7 +42,7 @@ async fn hostile_text_is_shown_letter_by_letter_and_does_nothing() {
 
 #[tokio::test]
 async fn no_page_breaks_its_policy_fails_or_calls_anybody_else() {
-    let (world, browser) = (World::new(), Browser::start().await);
+    let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| cluster(asked, "web")).await;

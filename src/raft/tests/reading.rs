@@ -77,7 +77,7 @@ async fn leadership_given_away_ends_lease_reads_at_once() {
     old.bar_lease(old.status().term);
     let lease = Duration::from_millis(500);
     let metrics = old.inner.raft.metrics();
-    let metrics = openraft::async_runtime::WatchReceiver::borrow_watched(&metrics);
+    let metrics = metrics.borrow_watched();
     let barred = Some(metrics.current_term);
     assert!(super::super::lease::holds(&metrics, None, lease));
     assert!(!super::super::lease::holds(&metrics, barred, lease));

@@ -135,7 +135,7 @@ pub(crate) async fn drive<C: Client>(
         }
         latencies
     };
-    let latencies = join_all(clients.iter_mut().map(|client| send_all(client))).await;
+    let latencies = join_all(clients.iter_mut().map(send_all)).await;
     Load {
         per_second: f64::from(sent.get()) / began.elapsed().as_secs_f64(),
         p99_ms: crate::rows::quantile(&latencies.concat(), 0.99),

@@ -64,7 +64,7 @@ async fn main() {
     }
     println!("| work | Quorate | beside | ratio |\n|---|---|---|---|");
     for (row, (what, _)) in ours[0].iter().enumerate() {
-        let of = |runs: &[Figures]| median(&Vec::from_iter(runs.iter().map(|run| run[row].1)));
+        let of = |runs: &[Figures]| median(&runs.iter().map(|run| run[row].1).collect::<Vec<_>>());
         let (our, other) = (of(&ours), of(&beside));
         let digits = usize::from(our < 100.0);
         if beside.is_empty() {

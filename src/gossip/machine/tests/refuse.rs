@@ -226,7 +226,7 @@ fn a_restarted_agent_that_meets_a_copy_first_asks_where_the_original_was() {
         world.start(says("n2", 2));
         let homes = [(says("n1", 1).node_id, addr(1))];
         world.step(2, |machine, _| {
-            machine.table.lock().claims.remember_homes(&homes)
+            machine.table.lock().claims.remember_homes(&homes);
         });
         drop(world.exchange(addr(9), addr(2)));
         world.deliver();
