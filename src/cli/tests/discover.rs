@@ -145,7 +145,8 @@ async fn help_for_each_provider_comes_from_its_tables() {
             });
             let line = line.unwrap_or_else(|| panic!("{} is not explained", key.name));
             assert!(line.contains(key.doc), "{line}");
-            assert_eq!(line.contains(" secret "), key.secret, "{line}");
+            let marks = line.replace(key.doc, "");
+            assert_eq!(marks.contains(" secret "), key.secret, "{line}");
         }
     }
     let ran = run_alone(&["discover", "-help-provider", "statik"]).await;
