@@ -65,7 +65,7 @@ programs:
 
 # Test the web page in a real browser: `chromium` on the path, or the one in CHROMIUM: just browser [links]
 browser *ARGS:
-    cargo test -p quorate-browser -- --test-threads=4 --nocapture {{ARGS}}
+    cargo test -p quorate-browser -- --test-threads=1 --nocapture {{ARGS}}
 
 # Run one simulation with random faults, and print it line by line: just simulate 7
 simulate SEED:

@@ -45,6 +45,11 @@ pub(crate) struct Wire {
 
 impl Browser {
     pub(crate) fn start() -> Self {
+        Self::with(&[])
+    }
+
+    /// Starts a browser with more flags.
+    pub(crate) fn with(flags: &[&str]) -> Self {
         let profile = tempfile::tempdir().unwrap();
         // Chromium uses the file descriptors 3 and 4.
         let mut words = Command::new("sh");
@@ -52,7 +57,7 @@ impl Browser {
             "-c",
             "exec \"$0\" \"$@\" 3<&0 4>&1 </dev/null >/dev/null 2>&1",
         ]);
-        words.arg(program()).args(FLAGS);
+        words.arg(program()).args(FLAGS).args(flags);
         words.arg(format!("--user-data-dir={}", profile.path().display()));
         // As root, Chromium starts only with this flag.
         if std::fs::metadata("/proc/self").unwrap().uid() == 0 {

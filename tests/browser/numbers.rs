@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::chromium::Browser;
 use crate::made_up::{Asked, Made, cluster, member, ready, why};
-use crate::rest::{faster, passes};
+use crate::rest::faster;
 use crate::world::World;
 
 #[tokio::test]
@@ -28,12 +27,19 @@ async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth(
         }
     })
     .await;
-    tab.open(&agent.page("dc1/nodes")).await;
-    let drawn = tab
-        .until("document.querySelectorAll('tbody tr').length === 1000 && performance.now()")
-        .await;
-    let answered = tab.run("performance.getEntriesByType('resource').find((one) => one.name.endsWith('agent/members')).responseEnd").await;
-    let took = drawn.as_f64().unwrap() - answered.as_f64().unwrap();
+    // The median of three, since the first load competes with the start of the browser.
+    let mut times = Vec::new();
+    for load in 0..3 {
+        tab.open(&agent.page(&format!("dc1/nodes?load={load}")))
+            .await;
+        let drawn = tab
+            .until("document.querySelectorAll('tbody tr').length === 1000 && performance.now()")
+            .await;
+        let answered = tab.run("performance.getEntriesByType('resource').find((one) => one.name.endsWith('agent/members')).responseEnd").await;
+        times.push(drawn.as_f64().unwrap() - answered.as_f64().unwrap());
+    }
+    times.sort_by(f64::total_cmp);
+    let took = times[1];
     println!("1,000 nodes: drawn {took:.0} ms after the answer");
     assert!(took < 1_000.0, "{took}");
     // The quickest of several attempts: another program may have used the processor during the
@@ -196,7 +202,10 @@ async fn twenty_changes_move_nothing_under_the_readers_hand() {
 #[tokio::test]
 async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
     const FASTER: u32 = 200;
-    let (world, browser) = (World::new(), Browser::start());
+    const NEXT_UPDATE: &str = "new Promise((done) => new MutationObserver((_, observer) => { observer.disconnect(); done(1); })
+        .observe(document.querySelector('tbody'), { subtree: true, characterData: true }))";
+    // Compiled code counts as heap, and grows for as long as the engine optimises.
+    let (world, browser) = (World::new(), Browser::with(&["--js-flags=--jitless"]));
     let agent = world.alone().await;
     let tab = browser.tab().await;
     faster(&tab, FASTER).await;
@@ -207,11 +216,19 @@ async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
     tab.until("document.querySelectorAll('tbody tr').length > 199")
         .await;
     let mut held = Vec::new();
-    for span in [Duration::from_mins(10), Duration::from_hours(1)] {
-        passes(&tab, span).await;
-        tab.call("HeapProfiler.collectGarbage", json!({})).await;
-        let usage = tab.call("Runtime.getHeapUsage", json!({})).await;
-        held.push(usage["usedSize"].as_f64().unwrap());
+    // The page updates four times a minute. Counting updates makes a slow machine do the same work.
+    for minutes in [10, 60] {
+        let mut least = f64::MAX;
+        for left in (0..minutes * 4).rev() {
+            tab.run(NEXT_UPDATE).await;
+            // The least of the last samples, since an answer may be on its way during any of them.
+            if left < 8 {
+                tab.call("HeapProfiler.collectGarbage", json!({})).await;
+                let usage = tab.call("Runtime.getHeapUsage", json!({})).await;
+                least = least.min(usage["usedSize"].as_f64().unwrap());
+            }
+        }
+        held.push(least);
     }
     println!("memory after ten minutes and after an hour more: {held:?} bytes");
     assert!(held[1] < held[0] * 1.1, "{held:?}");
