@@ -20,8 +20,8 @@ struct Written {
     longest: Duration,
 }
 
-/// Writes numbers through one agent after another until it is stopped.
-async fn write(through: &[String], round: &str, end: &Cell<bool>) -> Written {
+/// Writes numbers through one agent after another until it is stopped, and counts the writes.
+async fn write(through: &[String], round: &str, end: &Cell<bool>, count: &Cell<u32>) -> Written {
     let client = reqwest::Client::builder()
         .tls_backend_preconfigured(quorate::http::plain_http().unwrap())
         .no_proxy()
@@ -35,6 +35,7 @@ async fn write(through: &[String], round: &str, end: &Cell<bool>) -> Written {
         let sent = client.put(url).body(n.to_string()).send().await;
         if sent.is_ok_and(|answer| answer.status() == 200) {
             written.keys.push(n);
+            count.set(count.get() + 1);
             written.longest = written.longest.max(last.elapsed());
             last = Instant::now();
         }
@@ -45,8 +46,9 @@ async fn write(through: &[String], round: &str, end: &Cell<bool>) -> Written {
     written
 }
 
-/// Stops each agent and starts it with this program. Waits until it serves before the next one.
-async fn restart_each(agents: &mut [Agent], program: &str) {
+/// Stops each agent and starts it with this program. Before the next one, waits until it serves and
+/// the writer has made progress.
+async fn restart_each(agents: &mut [Agent], program: &str, writes: &Cell<u32>) {
     for agent in agents {
         agent.signal("TERM").await;
         agent.ended().await;
@@ -56,6 +58,11 @@ async fn restart_each(agents: &mut [Agent], program: &str) {
             (status == 200).then_some(())
         })
         .await;
+        writes.set(0);
+        eventually("more writes", || async {
+            (writes.get() >= 20).then_some(())
+        })
+        .await;
     }
 }
 
@@ -63,12 +70,12 @@ async fn restart_each(agents: &mut [Agent], program: &str) {
 /// acknowledged one is there.
 async fn restarted_under_writes(agents: &mut [Agent], program: &str, round: &str) -> Duration {
     let urls: Vec<String> = agents.iter().map(|agent| agent.url("")).collect();
-    let end = Cell::new(false);
+    let (end, writes) = (Cell::new(false), Cell::new(0));
     let restarting = async {
-        restart_each(agents, program).await;
+        restart_each(agents, program, &writes).await;
         end.set(true);
     };
-    let ((), written) = tokio::join!(restarting, write(&urls, round, &end));
+    let ((), written) = tokio::join!(restarting, write(&urls, round, &end, &writes));
     assert!(written.keys.len() > 50, "{} writes", written.keys.len());
     for n in &written.keys {
         let found = agents[0].read(&format!("{round}/{n}")).await;
