@@ -4,9 +4,9 @@
 //! itself. Hosts on the machine's own link are reached without a proxy, because metadata services
 //! answer only the machine itself.
 //!
-//! The chain uses only IMDSv2, which needs a token. In a container on an instance, the reply with
+//! The chain uses only `IMDSv2`, which needs a token. In a container on an instance, the reply with
 //! the token is lost unless the hop limit is 2, and some simulations of the service have no tokens.
-//! As in go-discover, requests are then sent without a token (IMDSv1), if the instance allows that.
+//! As in go-discover, requests are then sent without a token (`IMDSv1`), if the instance allows that.
 
 use std::net::IpAddr;
 use std::sync::Arc;

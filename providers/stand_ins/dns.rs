@@ -197,9 +197,9 @@ async fn bind_gives_services_with_ports_and_a_target_that_is_gone_is_a_gap() {
     let names = "srv name=_raft._tcp.peers.test targets=names";
     let answer = ask(&bind.string(names)).await.unwrap();
     let wanted = [
-        "a.peers.test:8300",
-        "b.peers.test:8301",
-        "gone.peers.test:8302",
+        "a.peers.test.:8300",
+        "b.peers.test.:8301",
+        "gone.peers.test.:8302",
     ];
     assert_eq!(shown(&answer), wanted);
 

@@ -1,4 +1,4 @@
-//! The agent: connects all modules as a [`Config`] says, and carries out what the deciding modules
+//! The agent: connects all modules as its settings say, and carries out what the deciding modules
 //! return.
 //!
 //! ```text
