@@ -131,7 +131,17 @@ impl Catalogue for AgentCatalogue {
         newer_than: Option<u64>,
     ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
         async move {
-            let found = self.ask(Query::NodeItems { node }, newer_than).await;
+            // A server that has just started learns the versions of the others only while it asks.
+            // An older leader would refuse this query for the whole hold time.
+            let mut members = self.gossip.watch();
+            let older = members
+                .wait_for(|members| upgrade::has_older(members))
+                .map(|seen| seen.is_ok());
+            let found = tokio::select! {
+                biased;
+                found = self.ask(Query::NodeItems { node }, newer_than) => found,
+                true = older => return Err(upgrade::TOO_OLD.to_owned()),
+            };
             let found = found.map_err(|error| error.to_string())?;
             match found.answer {
                 Answer::NodeItems(items) => Ok((found.index, items)),
