@@ -2,10 +2,10 @@
 //!
 //! ECS API 2014-05-26, `DescribeInstances`,
 //! <https://www.alibabacloud.com/help/en/ecs/developer-reference/api-ecs-2014-05-26-describeinstances>,
-//! read 2026. Requests are signed with ACS3-HMAC-SHA256. Pages: 100 instances, by token. If the
-//! credentials lack the permission, the API returns an empty list without an error, so after an
-//! empty answer another request checks the permission. Addresses: one private address, in a VPC or
-//! in the old classic network, and optionally a public or an elastic one.
+//! read 2026. Requests are signed with ACS3-HMAC-SHA256. Pagination: 100 instances per page, by
+//! token. If the credentials lack the permission, the API returns an empty list without an error,
+//! so an empty result is followed by a dry run that checks the permission. Addresses: one private
+//! address, in a VPC or in the old classic network, and optionally a public or an elastic one.
 
 mod reply;
 mod sign;
@@ -46,7 +46,7 @@ const KEYS: &[Key] = &[
 
 const OPERATION: &str = "DescribeInstances";
 
-/// Instances on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: &str = "100";
 
 /// The prefix of tags that the vendor itself adds. The API cannot filter by them.
@@ -128,7 +128,8 @@ fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'
     }
 }
 
-/// Checks the permission to read the list. The API answers such a test with a special error code.
+/// Checks the permission to list instances with a dry run. The API reports a successful dry run
+/// with a special error code.
 async fn check_right(list: &Call<'_>) -> Result<(), ResolveError> {
     let call = list.clone().query("DryRun", "true");
     let reply = call.exchange().await?;

@@ -1,4 +1,4 @@
-//! The format of a page of instances, and of errors.
+//! Response types for a page of instances and for errors.
 //!
 //! This module does no I/O.
 
@@ -82,7 +82,7 @@ fn code(reply: &Reply) -> String {
     failure.map_or_else(|_no_error| String::new(), |failure| failure.code)
 }
 
-/// The kind of error in a reply. The code decides, because the status is unspecific.
+/// Classifies a response by its error code, because the HTTP status is too general.
 pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let code = code(reply);
@@ -105,14 +105,14 @@ pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     Some(known.map_or(by_status, |(_, kind)| kind))
 }
 
-/// Whether the answer to a test request says that the request is permitted.
+/// Whether the response to a dry run reports that the request would be permitted.
 pub(super) fn is_permitted(reply: &Reply) -> bool {
     code(reply) == "DryRunOperation"
 }
 
 impl Machine {
-    /// The instance, marked as left out if it is not running or lacks the tag. An empty tag value
-    /// matches any value.
+    /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the tag. An
+    /// empty tag value matches any value.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.tags.and_then(|tags| tags.tag).into_iter().flatten();
         let tags = tags.map(|tag| (tag.tag_key, tag.tag_value.unwrap_or_default()));

@@ -25,7 +25,7 @@ pub(super) struct Acs3(pub(super) KeyPair);
 impl Signer for Acs3 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
         let query = canonical(&request.url);
-        // Send exactly the signed text, because spaces can be encoded in two ways.
+        // Send the query string exactly as it was signed: a space could be `+` or `%20`.
         request.url.set_query(Some(&query));
         let host = auth::host(request);
         let (hash, date, nonce) = (sha256(&request.body), rfc3339(now), nonce());
@@ -65,14 +65,14 @@ fn canonical(url: &Url) -> String {
     pairs.join("&")
 }
 
-/// A text that is unique for each request.
+/// A string that is unique for each request.
 fn nonce() -> String {
     // The standard library seeds `RandomState` randomly, and changes the seed each time.
     let part = || RandomState::new().hash_one(0_u8);
     format!("{:016x}{:016x}", part(), part())
 }
 
-/// The header `authorization`. The signed headers are sorted by name.
+/// Computes the `Authorization` header. `headers` must be sorted by name.
 fn authorization(
     pair: &KeyPair,
     [method, path, query]: [&str; 3],

@@ -10,7 +10,8 @@ use crate::{
     tables,
 };
 
-/// The query: what to search for, where the machine is, and the given keys for addresses.
+/// Builds the query for the cloud's provider from the selector in `pairs`, this machine's location,
+/// and the address keys of the original query.
 pub(super) fn query(
     lookup: Lookup<'_>,
     cloud: Cloud,
@@ -34,7 +35,8 @@ pub(super) fn query(
     query.map_err(|error| ResolveError::query(NAME, error))
 }
 
-/// Runs the query, and adds the results with the addresses that its provider prefers.
+/// Runs the query and adds the instances to `seen`, keeping only the addresses that the query's
+/// provider would select.
 pub(super) async fn run(
     lookup: Lookup<'_>,
     query: &Query,
@@ -71,7 +73,7 @@ pub(super) async fn run(
     })
 }
 
-/// If credentials or permissions are missing, adds which ones are needed.
+/// Adds the provider's required permissions to an authentication or authorisation error.
 fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
     match error.kind() {
         Kind::Credentials | Kind::Denied => error.with("needs", provider.about().permissions),
@@ -79,8 +81,8 @@ fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
     }
 }
 
-/// The value of a tag that the cloud itself put on this machine. It is read from the list of all
-/// machines with that tag.
+/// Returns this machine's value for the cloud-assigned tag `key`, by listing all machines with that
+/// tag. `any` is the provider's wildcard for tag values.
 pub(super) async fn own_tag(
     lookup: Lookup<'_>,
     cloud: Cloud,

@@ -1,11 +1,12 @@
 //! Finds the other machines of this machine's group, in any cloud.
 //!
-//! The cloud is recognised by local facts, without using the network. Only then is that cloud's
-//! metadata service asked where the machine is and which group it belongs to. The result is an
-//! ordinary query for the cloud's own provider. It is recorded as a step of the answer, so that it
-//! can be copied. Without a tag in the query, the group consists of the machines that one template
-//! created. If there is no such group, the error says what to write; the answer is never all
-//! machines of an account.
+//! The cloud is recognised from local information such as firmware strings, without using the
+//! network. Only then is that cloud's metadata service queried for the machine's location and
+//! group. The result is an ordinary query for the cloud's own provider. That query is reported with
+//! the result, so that users can copy it. Without a tag in the query, the group consists of the
+//! machines created from the same template, such as an Auto Scaling group. If there is no such
+//! group, the error suggests a query to use instead; the lookup never falls back to all machines of
+//! an account.
 
 mod ask;
 mod own;
@@ -101,7 +102,7 @@ impl Provider for Auto {
     }
 }
 
-/// The cloud in the query, or else the one that was recognised.
+/// Returns the cloud named by the query's `cloud` key, or else detects it.
 async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     if let Some(told) = lookup.query.value("cloud").and_then(Cloud::from_word) {
         lookup.io.step(&format!(
@@ -164,7 +165,7 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     let query = ask::query(lookup, cloud, &own, pairs)?;
     lookup.io.step(&format!("asks {query}"));
     ask::run(lookup, &query, seen).await?;
-    // With a tag, this machine need not be among the results: a client searches for servers.
+    // A search by tag need not find this machine, for example when a client looks for servers.
     let must_be_there = tag.is_none() || own.has_tag;
     if must_be_there && seen.gaps.is_empty() && !own.is_among(&seen.instances) {
         let count = seen.instances.len();

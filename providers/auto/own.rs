@@ -1,4 +1,4 @@
-//! What the cloud's metadata say about this machine.
+//! Reads this machine's identity, location and group from the cloud's metadata service.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -12,13 +12,13 @@ use crate::machine::{Cloud, Metadata};
 use crate::provider::Lookup;
 use crate::{Host, Instance, Kind, ResolveError, Rest, escape};
 
-/// The largest file. Chosen: that of cloud-init has about 20 KiB.
+/// Maximum size of a local file. cloud-init's instance data is about 20 KiB.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// The tag that AWS puts on the machines of an Auto Scaling group.
 const AWS_GROUP: &str = "aws:autoscaling:groupName";
 
-/// This machine, its place and its group.
+/// This machine's identity, location and group.
 #[derive(Debug, Default)]
 pub(super) struct Own {
     /// The machine's id, as the cloud's provider reports it.
@@ -27,14 +27,14 @@ pub(super) struct Own {
     pub(super) name: Option<String>,
     /// The machine's address, if the provider reports no id.
     pub(super) ip: Option<IpAddr>,
-    /// The keys of a query that describe its place, such as a region.
+    /// Query keys that select the machine's location, such as its region or project.
     pub(super) place: Pairs,
     pub(super) group: Group,
-    /// Whether it has the tag of the query, as far as the metadata say so.
+    /// Whether the metadata shows that the machine has the query's tag; `false` if unknown.
     pub(super) has_tag: bool,
 }
 
-/// The group of a machine.
+/// How to find the other machines in this machine's group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Group {
     /// The cloud's provider finds the group by the id of this machine.
@@ -66,7 +66,7 @@ impl Own {
         instances.iter().any(|instance| self.is(instance))
     }
 
-    /// Its name in errors.
+    /// Identifies the machine in messages: its id, else its name, else its address.
     pub(super) fn label(&self) -> String {
         let ip = self.ip.map(|ip| ip.to_string());
         self.id
@@ -83,7 +83,7 @@ pub(super) async fn read(
     cloud: Cloud,
     tag: Option<[&str; 2]>,
 ) -> Result<Own, ResolveError> {
-    // The tags in UpCloud's metadata are not the labels that are searched.
+    // UpCloud's metadata lists tags, but its provider matches labels, so skip the comparison.
     let word = tag
         .filter(|_| cloud != Cloud::UpCloud)
         .map(|[key, value]| format!("{key}:{value}"));
@@ -112,7 +112,7 @@ pub(super) async fn read(
     }
 }
 
-/// The machine with its id, and its region as the value of `key`.
+/// Reads the machine's id and region. `key` is the provider's query key for the region.
 async fn placed(metadata: &Metadata<'_>, key: &'static str) -> Result<Own, ResolveError> {
     Ok(Own {
         id: Some(metadata.id().await?),
@@ -201,9 +201,9 @@ async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<Own, Resolve
     })
 }
 
-/// The keys for the group that created a machine, such as
-/// `projects/1/zones/europe-west1-b/instanceGroupManagers/web`. The name is unique only within a
-/// zone or region.
+/// Converts the path of a managed instance group, such as
+/// `projects/1/zones/europe-west1-b/instanceGroupManagers/web`, to query keys. They include a zone
+/// pattern, because group names are unique only within a zone or region.
 pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
     let parts: Vec<&str> = manager.split('/').collect();
     let ["projects", _, kind, place, "instanceGroupManagers", name] = parts.as_slice() else {
@@ -220,7 +220,8 @@ pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
     ])
 }
 
-/// Clouds whose metadata are one JSON document. `fields` are the paths of the values in it.
+/// Reads the metadata of a cloud that serves it as one JSON document. `word` is the query's tag in
+/// the form `key:value`.
 async fn json(
     metadata: &Metadata<'_>,
     cloud: Cloud,
@@ -249,7 +250,8 @@ async fn json(
             "/uuid",
             &[("project_id", "/project_id")],
         ),
-        // Hetzner's document is YAML. It names no project, because a token belongs to one project.
+        // Hetzner's document is YAML, so request only the id. No project is needed, because an API
+        // token belongs to a single project.
         _ => {
             let id = metadata.id().await?;
             return Ok(Own {
@@ -288,8 +290,8 @@ async fn json(
     })
 }
 
-/// The cloud that cloud-init found, for an error text. It is not used to choose the cloud, because
-/// an image may contain an old file.
+/// The cloud that cloud-init detected. It is used only in error messages, because a machine image
+/// may contain a stale copy of cloud-init's file.
 pub(super) async fn witness(lookup: Lookup<'_>) -> Option<String> {
     let text = file(lookup, "/run/cloud-init/instance-data.json").await?;
     let document: Value = serde_json::from_str(&text).ok()?;

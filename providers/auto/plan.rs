@@ -1,5 +1,5 @@
-//! What a tag is in each cloud, and the advice for clouds where `provider=auto` cannot find a
-//! group.
+//! Maps a tag to each provider's query keys, and supplies error hints for clouds where
+//! `provider=auto` cannot find a group.
 //!
 //! This module does no I/O.
 
@@ -27,7 +27,7 @@ pub(super) fn with_tag(cloud: Cloud, [key, value]: [&str; 2]) -> Pairs {
     }
 }
 
-/// The advice for clouds without a provider.
+/// Returns an error hint if `provider=auto` cannot build a query for this cloud at all.
 pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
     match cloud {
         Cloud::VSphere => Some(
@@ -40,7 +40,7 @@ pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
     }
 }
 
-/// Why there is no group in this cloud, and what to write instead.
+/// Returns an error hint if a machine's group cannot be found in this cloud, so a tag is required.
 pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
     match cloud {
         Cloud::Ecs => Some(

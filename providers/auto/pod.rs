@@ -1,4 +1,4 @@
-//! What a pod of Kubernetes knows about itself without a request.
+//! Identifies this Kubernetes pod from `/etc/hosts` and the environment, without an API request.
 
 use std::net::IpAddr;
 
@@ -6,14 +6,14 @@ use super::NAME;
 use super::own::{Group, Own, file};
 use crate::{Kind, Lookup, ResolveError};
 
-/// A pod of a `StatefulSet` finds the others by the name of its Service, which needs no permission.
-/// Any other pod asks the API.
+/// Identifies this pod and decides how to find its peers. A `StatefulSet` pod resolves the DNS name
+/// of its Service, which needs no permission. Any other pod queries the API.
 pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<Own, ResolveError> {
     let hosts = file(lookup, "/etc/hosts").await.unwrap_or_default();
     let variables = lookup.io.environment();
     let host = variables.value("HOSTNAME");
     if !is_tagged && let Some((ip, name)) = host.as_deref().and_then(|host| service(&hosts, host)) {
-        // The final dot keeps the name out of the search list, which has the node's domains.
+        // The trailing dot bypasses the DNS search list, which includes the node's domains.
         let pairs = vec![("provider", "dns".to_owned()), ("name", format!("{name}."))];
         return Ok(Own {
             ip: Some(ip),
@@ -21,13 +21,13 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<Own, Res
             ..Own::default()
         });
     }
-    // With `hostNetwork` the host name is that of the node.
+    // Prefer `POD_NAME`: with `hostNetwork`, the host name is the node's and not the pod's.
     let name = variables.value("POD_NAME").or(host);
     if !is_tagged && name.is_none() {
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
         return Err(error.with("cause", "set POD_NAME to the pod's `metadata.name`"));
     }
-    // Pods are not ready before their cluster is.
+    // Include unready pods, because agents become ready only after they have formed a cluster.
     let place = [("namespace", "own"), ("include_not_ready", "true")];
     Ok(Own {
         name,

@@ -1,7 +1,8 @@
-//! Sends all requests of a lookup, whether Microsoft's crate or this crate makes them.
+//! The authenticated client that sends every Resource Manager request of a lookup, including those
+//! built by the Azure SDK.
 //!
-//! It holds clones of the lookup's [`Io`](crate::Io), because Microsoft's crate keeps its transport
-//! as long as it likes. One token is used for all requests, and renewed once if it is refused.
+//! The client owns a clone of the lookup's [`Io`](crate::Io), because the SDK requires a `'static`
+//! transport. All requests share one token, which is renewed once if it is rejected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +19,7 @@ use crate::{
 use super::keys::Cloud;
 use super::login;
 
-/// Access to one cloud within the time limit of a lookup. Clones share the token.
+/// A client for one Azure cloud, valid until the lookup's deadline. Clones share the token.
 #[derive(Debug, Clone)]
 pub(super) struct Door {
     query: Query,
@@ -26,7 +27,7 @@ pub(super) struct Door {
     limits: Limits,
     cloud: Cloud,
     session: Arc<Session>,
-    /// When the time limit of the lookup, or of this part of it, ends.
+    /// This client's deadline, which may be earlier than that of the whole lookup.
     until: Duration,
 }
 
@@ -48,13 +49,13 @@ impl Door {
         }
     }
 
-    /// A copy of this client that gets only a fraction of the remaining time.
+    /// Returns a clone whose timeout is the remaining time divided by `of`.
     pub(super) fn share(&self, of: u32) -> Self {
         self.within(self.left() / of.max(1))
     }
 
-    /// A copy of this client that gets most of the remaining time. A part must time out before the
-    /// whole lookup does, or its own error would be lost.
+    /// Returns a clone whose timeout is 90 % of the remaining time. A request must time out before
+    /// the whole lookup does, or its more specific error would be lost.
     pub(super) fn almost(&self) -> Self {
         self.within(self.left() / 10 * 9)
     }
@@ -70,7 +71,7 @@ impl Door {
         }
     }
 
-    /// The API, without a token.
+    /// Returns an unauthenticated REST client for Resource Manager.
     pub(super) async fn rest(&self) -> Result<Rest<'_>, ResolveError> {
         let lookup = Lookup {
             query: &self.query,
@@ -87,7 +88,8 @@ impl Door {
         self.token(None).await.map(drop)
     }
 
-    /// The token. `refused` is the previous one, if it was refused; then a new one is requested.
+    /// Returns the cached token. Fetches a new one if none is cached or the cached one equals
+    /// `refused`, a token that the API has just rejected.
     async fn token(&self, refused: Option<&Secret>) -> Result<Secret, ResolveError> {
         let mut kept = self.session.token.lock().await;
         let is_good = |kept: &&Secret| refused.is_none_or(|bad| bad.reveal() != kept.reveal());
@@ -113,7 +115,7 @@ impl Door {
         Ok(call.url().clone())
     }
 
-    /// Sends a request, and parses the reply as JSON.
+    /// Sends a request, and parses the response as JSON.
     pub(super) async fn json<T: DeserializeOwned>(
         &self,
         operation: &'static str,
@@ -124,7 +126,7 @@ impl Door {
         rest.get(operation, "").parse(&reply)
     }
 
-    /// Sends a GET request to a URL on the API's server, and returns a successful reply.
+    /// Sends a GET request to a URL on the API's server, and returns a successful response.
     pub(super) async fn get(
         &self,
         operation: &'static str,
@@ -149,7 +151,7 @@ impl Door {
         url: &Url,
         token: &Secret,
     ) -> Result<Reply, ResolveError> {
-        // The page limit applies to the list, and this is a single page.
+        // `Pages` is used here only to check the URL's origin. Callers enforce the page limit.
         let alone = Self {
             limits: Limits {
                 pages: usize::MAX,
@@ -163,8 +165,8 @@ impl Door {
     }
 }
 
-/// The kind of error in a reply. Status 404 with one of Azure's codes means that a subscription,
-/// resource group or scale set does not exist.
+/// Classifies a response. Status 404 with one of Azure's codes means that a subscription, resource
+/// group or scale set does not exist.
 fn judge(reply: &Reply) -> Option<Kind> {
     match judge_status(reply) {
         Some(Kind::Answer) if reply.status == 404 && code(&reply.body).is_some() => {

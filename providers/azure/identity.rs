@@ -1,10 +1,11 @@
-//! Tokens of managed identities: of a machine in Azure, of a service there, and of a server elsewhere that
-//! Azure Arc manages.
+//! Fetches managed identity tokens on Azure VMs, in hosted services such as App Service, and on
+//! Azure Arc servers.
 //!
-//! Protocols: <https://learn.microsoft.com/entra/identity/managed-identities-azure-resources/how-to-use-vm-token>,
+//! Protocols:
+//! <https://learn.microsoft.com/entra/identity/managed-identities-azure-resources/how-to-use-vm-token>,
 //! <https://learn.microsoft.com/azure/app-service/overview-managed-identity> and
-//! <https://learn.microsoft.com/azure/azure-arc/servers/managed-identity-authentication>, read 2026. The
-//! variables that tell them apart are those of Microsoft's own libraries.
+//! <https://learn.microsoft.com/azure/azure-arc/servers/managed-identity-authentication>, read
+//! 2026. The platform is detected from the same environment variables as in Microsoft's libraries.
 
 use std::path::Path;
 
@@ -20,24 +21,24 @@ const ASK: &str = "ask for the managed identity's token";
 /// The address of a machine's metadata service.
 pub(super) const METADATA: &str = "http://169.254.169.254";
 
-/// The variable in which Microsoft's libraries expect another address.
+/// Environment variable that overrides the metadata address, as in Microsoft's libraries.
 pub(super) const METADATA_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
-/// The metadata service gets the lookup's time limit divided by this number, because it does not
-/// answer outside Azure.
+/// The metadata timeout is the lookup timeout divided by this number. It is shorter because the
+/// service never responds outside Azure.
 pub(super) const SHARE: u32 = 3;
 
-/// A program of Azure Arc. If it is installed, Arc manages the server.
+/// Path of the Azure Arc agent. If the file exists, Arc manages this server.
 const ARC_PROGRAM: &str = "/opt/azcmagent/bin/himds";
 
 /// The default address of Azure Arc's local token service.
 const ARC_ENDPOINT: &str = "http://127.0.0.1:40342/metadata/identity/oauth2/token";
 
-/// The only folder from which keys of Arc are read, because the reply that names the file could be
-/// forged.
+/// The only directory from which Azure Arc keys are read. The key's path comes from an HTTP
+/// response, which could be forged.
 const ARC_KEYS: &str = "/var/opt/azcmagent/tokens";
 
-/// The largest key file of Arc, as in Microsoft's libraries.
+/// Maximum size of an Azure Arc key file, as in Microsoft's libraries.
 const ARC_KEY_BYTES_MAX: usize = 4 << 10;
 
 /// The source of tokens.
@@ -45,7 +46,8 @@ const ARC_KEY_BYTES_MAX: usize = 4 << 10;
 enum Service {
     /// The metadata service of a machine in Azure.
     Machine(Url),
-    /// The endpoint of a service in Azure, with the secret that the service gave to its programs.
+    /// The token endpoint of a hosted service such as App Service, and the secret from
+    /// `IDENTITY_HEADER`.
     Own(Url, Secret),
     /// Azure Arc on a server outside Azure.
     Arc(Url),
@@ -60,7 +62,8 @@ pub(super) async fn token(
     let service = service(rest).await?;
     let resource = format!("{}/", cloud.manager);
     let token = match ask(rest, &service, &resource, client).await {
-        // The id may belong to an application whose secret is missing. go-discover ignores it then.
+        // Retry without the client id, which may belong to an application whose secret is missing
+        // and not to a managed identity. go-discover ignores the id in that case.
         Err(error) if error.kind() == Kind::Credentials && client.is_some() => {
             ask(rest, &service, &resource, None).await
         }
@@ -109,7 +112,7 @@ async fn service(rest: &Rest<'_>) -> Result<Service, ResolveError> {
     Ok(Service::Machine(url(METADATA_VARIABLE, &text)?))
 }
 
-/// Whether Arc's program is installed.
+/// Whether the Azure Arc agent is installed.
 async fn has_arc(rest: &Rest<'_>) -> bool {
     let files = rest.lookup().io.files();
     let found = files.read(Path::new(ARC_PROGRAM), 0).await;
@@ -153,8 +156,8 @@ fn call<'r>(server: &'r Rest<'_>, url: &Url, query: &[(&str, &str)]) -> Call<'r>
     query.iter().fold(call, add)
 }
 
-/// The key for requests to Arc. Arc's first reply names the file with the key, which only some
-/// users can read.
+/// Builds the `Authorization` value for Azure Arc. Arc rejects the first request with a challenge
+/// that names a key file, which only privileged users can read.
 async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveError> {
     let told = refusal.header("www-authenticate").unwrap_or_default();
     let path = told.split_once("realm=").map(|(_, path)| Path::new(path));
@@ -177,7 +180,7 @@ async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveErro
     Ok(Secret::new(format!("Basic {}", key.trim())))
 }
 
-/// The kind of error in a reply. The service answers 404 and 410 while it starts, and 400 for an
+/// Classifies a response. The service responds with 404 and 410 while it starts, and 400 for an
 /// identity that does not exist.
 fn judge(reply: &Reply) -> Option<Kind> {
     match reply.status {

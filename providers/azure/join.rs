@@ -1,7 +1,7 @@
-//! Combines network interfaces and machines to instances with their addresses.
+//! Joins network interfaces with their machines to produce instances with addresses.
 //!
-//! This module does no I/O. Interfaces have the addresses, and machines run the agents. A tag on
-//! either of them counts. Names of tags are not case-sensitive, as in Azure.
+//! This module does no I/O. Interfaces have the addresses, and machines run the agents. A tag
+//! matches if it is on either of them. Tag names are case-insensitive, as in Azure.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -31,7 +31,7 @@ pub(super) struct Found {
     nics: Vec<Nic>,
     pub(super) machines: Machines,
     pub(super) public: PublicAddresses,
-    /// The path of the list of public addresses.
+    /// The API path that lists the public addresses.
     pub(super) public_path: String,
     /// Whether to use only the interfaces of the listed machines, because the list of interfaces
     /// also covers other machines.
@@ -49,7 +49,7 @@ impl Found {
         }
     }
 
-    /// Whether an interface has the tag. go-discover checks only that.
+    /// Whether any interface has the tag. go-discover matches only interface tags.
     pub(super) fn has_tagged_nic(&self, wanted: &Wanted) -> bool {
         self.nics.iter().any(|nic| nic_has_tag(nic, wanted))
     }
@@ -72,8 +72,8 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<(), ResolveError> {
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
-    // With a resource group, only its interfaces are searched, and their machines may be in other
-    // groups.
+    // List machines even if none of their interfaces was found, except in a tag search within a
+    // resource group: there the machine list still covers the whole subscription.
     if is_of_set || settings.group.is_none() {
         let ids = found.machines.keys().cloned();
         groups.extend(ids.map(|id| (id, Vec::new())));
@@ -116,7 +116,7 @@ fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
     let id = machine.id.or_else(|| nics.first().map(of));
     let own_name = id.as_deref().and_then(|id| id.rsplit('/').next());
     let name = machine.name.or_else(|| own_name.map(str::to_owned));
-    // The interfaces of a deallocated machine do not say which one is the primary.
+    // Infer the power state: Azure omits `primary` from the interfaces of a deallocated machine.
     let is_off = !nics.is_empty() && nics.iter().all(|nic| nic.properties.primary.is_none());
     let state = machine.state;
     Instance {
@@ -138,8 +138,8 @@ fn has_tag(tags: &BTreeMap<String, String>, wanted: &Wanted) -> bool {
     }
 }
 
-/// Adds the addresses and tags of the interfaces. Returns whether the machine or one of them
-/// matches.
+/// Adds the addresses and tags of the interfaces. Returns whether the machine or any interface
+/// matches the query.
 fn add_nics(
     nics: &[Nic],
     settings: &Settings,
@@ -165,7 +165,8 @@ fn add_nics(
     Ok(is_any_tagged)
 }
 
-/// Adds the addresses of an IP configuration. One without addresses is still being created.
+/// Adds the addresses of an IP configuration. A configuration has no addresses while it is being
+/// created.
 fn add_addresses(
     config: &Config,
     is_spare: bool,

@@ -1,11 +1,12 @@
-//! The keys of `provider=azure`, and the settings that they form.
+//! The query keys of `provider=azure`, and the settings parsed from them.
 //!
-//! This module does no I/O. Names become parts of paths, so they are checked by Azure's rules.
+//! This module does no I/O. Names are inserted into URL paths, so they are validated against
+//! Azure's naming rules.
 
 use crate::keys::check_words;
 use crate::{Key, Query, QueryError};
 
-/// The provider's own keys, sorted. Names and meaning are those of go-discover.
+/// Provider-specific query keys, sorted by name. They are compatible with go-discover.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "client_id",
@@ -71,7 +72,7 @@ const STATES: &[&str] = &[
     "unknown",
 ];
 
-/// The longest name. The name of a resource group may have 90 characters.
+/// Maximum length of a name, which is Azure's limit for resource groups.
 const NAME_CHARS_MAX: usize = 90;
 
 /// A cloud, with the addresses of its API and its login service
@@ -89,7 +90,7 @@ pub(super) enum Wanted {
     Set { group: String, set: String },
 }
 
-/// A checked query.
+/// The settings of a validated query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) cloud: Cloud,
@@ -101,7 +102,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Reads and checks the keys, without a call.
+    /// Parses and validates the query without any I/O.
     pub(super) fn from_query(query: &Query) -> Result<Self, QueryError> {
         let states = match query.value("status") {
             None => vec!["running".to_owned()],
@@ -123,7 +124,7 @@ impl Settings {
         !self.states.is_empty()
     }
 
-    /// Whether a power state is allowed. An unknown state is always allowed.
+    /// Whether the query accepts machines in this power state.
     pub(super) fn takes_state(&self, state: &str) -> bool {
         self.states.is_empty() || self.states.iter().any(|known| known == state)
     }

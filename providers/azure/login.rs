@@ -1,4 +1,5 @@
-//! Tokens for the API: by a client secret or a workload identity, or else by a managed identity.
+//! Fetches API tokens with a client secret, a workload identity or, failing those, a managed
+//! identity.
 //!
 //! Protocol:
 //! <https://learn.microsoft.com/entra/identity-platform/v2-oauth2-client-creds-grant-flow>, read
@@ -16,7 +17,7 @@ use super::keys::Cloud;
 
 const LOG_IN: &str = "log in";
 
-/// The longest token file. Chosen: a token of a workload identity has 2 KiB.
+/// Maximum size of a token file. A workload identity token is about 2 KiB.
 const FILE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Deserialize)]
@@ -101,7 +102,7 @@ pub(super) async fn read(
     call: &Call<'_>,
 ) -> Result<Secret, ResolveError> {
     let reply = call.send().await?;
-    // The parser's error may quote the text, which is a secret.
+    // Discard the parse error, because it could quote the token.
     match serde_json::from_slice::<Token>(&reply.body) {
         Ok(token) if !token.access_token.is_empty() => Ok(Secret::new(token.access_token)),
         _ => Err(rest
@@ -110,7 +111,7 @@ pub(super) async fn read(
     }
 }
 
-/// The kind of error in a reply. A refused login has status 400 or 401, depending on what is wrong.
+/// Classifies a response. A rejected login has status 400 or 401, depending on what is wrong.
 fn judge_login(reply: &Reply) -> Option<Kind> {
     match reply.status {
         400 | 401 | 403 => Some(Kind::Credentials),

@@ -1,4 +1,4 @@
-//! Virtual machines and scale sets, through Microsoft's crate: names, tags, zones and power states.
+//! Virtual machines and scale sets, through the Azure SDK: names, tags, zones and power states.
 
 use std::collections::HashMap;
 
@@ -20,10 +20,10 @@ const IN_SET: &str = "virtual machines of a scale set, list";
 
 const GET_SET: &str = "virtual machine scale sets, get";
 
-/// The API version of the crate, for the one call that this module sends itself.
+/// The API version that the SDK uses, for the one request that this module builds by hand.
 const VERSION: &str = "2024-07-01";
 
-/// Machines by their id in lower case, because Azure's lists write ids in different case.
+/// Machines by lowercase id. Azure's APIs capitalise the same id inconsistently.
 pub(super) type Machines = HashMap<String, Machine>;
 
 impl Page for models::VirtualMachineListResult {
@@ -94,8 +94,9 @@ pub(super) async fn add_power(
     .await
 }
 
-/// Records an error of the compute API as a gap. A missing permission is not a gap if the
-/// interfaces were sufficient, because go-discover needs only the permission to read interfaces.
+/// Records a compute API error, which marks the result as incomplete. A permission error is ignored
+/// if the interfaces alone gave a match (`is_enough`), because credentials set up for go-discover
+/// may only be able to read interfaces.
 pub(super) fn note(part: String, error: ResolveError, is_enough: bool, seen: &mut Seen) {
     if !is_enough || error.kind() != Kind::Denied {
         seen.gap(part, error);

@@ -11,7 +11,7 @@
 //! - Permissions: the role Reader, or `Microsoft.Network/networkInterfaces/read` and, for tags of
 //!   machines, `Microsoft.Compute/virtualMachines/read`; for scale sets also theirs.
 //! - Rate limits: a token bucket per subscription, with 300 lists of machines a minute; a lookup
-//!   retries within its time limit.
+//!   retries within its timeout.
 //! - Address kinds: private IPv4 and IPv6 of each interface; public ones if requested.
 
 mod door;
@@ -85,7 +85,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
             .io
             .searched(&format!("subscription {} (from {origin})", ids.join(", ")));
     }
-    // Without credentials no subscription can be read. One error is enough.
+    // Log in first, so that bad credentials give one error and not one per subscription.
     door.log_in().await?;
     if let [only] = ids.as_slice() {
         return subscription(&door, &settings, only, seen).await;
@@ -131,7 +131,7 @@ async fn subscription(
 }
 
 /// All interfaces of a subscription, and the tags and power states of its machines. The interfaces
-/// alone may be sufficient, so the machines get only half of the remaining time.
+/// alone may be sufficient, so listing the machines gets only half of the remaining time.
 async fn tagged(
     door: &Door,
     settings: &Settings,
@@ -151,7 +151,8 @@ async fn tagged(
     let outcome = match machines::all(&compute, name).await {
         Ok(machines) => {
             found.machines = machines;
-            // All programs that use a subscription share a quota of 300 such lists a minute.
+            // Fetch power states only when needed: all clients of a subscription share a quota of
+            // 300 machine list requests a minute.
             if settings.wants_power() && found.has_match(wanted) {
                 machines::add_power(&compute, name, &mut found.machines).await
             } else {

@@ -1,5 +1,5 @@
-//! Network interfaces and public addresses, by REST. Microsoft's crate for them is larger than
-//! everything else together, and only two lists are needed.
+//! Lists network interfaces and public addresses with plain REST calls. Azure's network SDK crate
+//! is larger than everything else together, and only two of its operations are needed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -78,15 +78,16 @@ struct Public {
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PublicProperties {
-    /// `None` while it is not assigned.
+    /// `None` until an address is assigned.
     ip_address: Option<String>,
     ip_configuration: Option<Id>,
 }
 
-/// Public addresses by the id, in lower case, of their IP configuration.
+/// Public addresses, keyed by the lowercase id of their IP configuration.
 pub(super) type PublicAddresses = HashMap<String, Vec<IpAddr>>;
 
-/// Reads every page of interfaces. If a page fails, earlier pages are kept, and the rest is a gap.
+/// Reads every page of interfaces. If a later page cannot be fetched, the earlier pages are kept
+/// and the result is marked as incomplete.
 pub(super) async fn list(
     door: &Door,
     path: &str,

@@ -1,5 +1,5 @@
-//! The subscriptions to search: those of the query or of go-discover's variable, or else that of
-//! the machine.
+//! Determines the subscriptions to search: from the query, else from `ARM_SUBSCRIPTION_ID`, else
+//! from this machine's metadata.
 //!
 //! API: <https://learn.microsoft.com/azure/virtual-machines/instance-metadata-service>, read 2026.
 
@@ -10,18 +10,17 @@ use super::keys::{check_subscriptions, words};
 
 const FIND: &str = "find the subscription";
 
-/// go-discover's variable.
+/// The environment variable that go-discover reads.
 const VARIABLE: &str = "ARM_SUBSCRIPTION_ID";
 
 /// The subscriptions to search.
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     pub(super) ids: Vec<String>,
-    /// The origin of the ids; `None` if they are in the query.
+    /// Where the ids came from, for messages; `None` if from the query.
     pub(super) origin: Option<&'static str>,
 }
 
-/// Finds the subscriptions.
 pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError> {
     let lookup: Lookup<'_> = rest.lookup();
     let given = lookup.value("subscription_id");

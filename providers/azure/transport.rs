@@ -1,7 +1,7 @@
-//! The transport, credential and errors for Microsoft's crate.
+//! The transport, credential and errors for the Azure SDK.
 //!
-//! That crate follows links to the next page to any server, and sends the token there. It also
-//! reads replies of any size, and may log its requests. So it gets a placeholder as its token, and
+//! The SDK follows links to the next page to any server, and sends the token there. It also reads
+//! responses of any size, and may log its requests. So it gets a placeholder as its token, and
 //! sends every request through [`super::door`], which adds the real token and applies the limits.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::{Kind, Pages, ResolveError};
 use super::NAME;
 use super::door::Door;
 
-/// Microsoft's client, which sends through `door`.
+/// Builds an SDK client that sends its requests through `door`.
 pub(super) async fn client(door: &Door, operation: &'static str) -> Result<Client, ResolveError> {
     let endpoint = door.rest().await?.base().clone();
     let transport = Transport {
@@ -39,13 +39,13 @@ pub(super) async fn client(door: &Door, operation: &'static str) -> Result<Clien
     })
 }
 
-/// A page of one of the crate's lists.
+/// A page returned by an SDK list operation.
 pub(super) trait Page {
     /// The link to the next page; `None` or empty at the end.
     fn next(&self) -> Option<&str>;
 }
 
-/// Reads every page of one of the crate's lists.
+/// Passes every page of an SDK list operation to `each`.
 pub(super) async fn pages<P: Page>(
     door: &Door,
     operation: &'static str,
@@ -64,8 +64,8 @@ pub(super) async fn pages<P: Page>(
     Ok(())
 }
 
-/// Converts an error of Microsoft's crate. Returns the original error if the request failed, or
-/// else an error saying that the crate could not parse the reply.
+/// Converts an SDK error. If it wraps an error from our transport, that error is returned.
+/// Otherwise the SDK failed to parse the response.
 fn failure(operation: &'static str, error: Error) -> ResolveError {
     error
         .into_downcast::<ResolveError>()
@@ -110,8 +110,8 @@ impl Transport {
     async fn send(&self, request: &Request) -> Result<Vec<u8>, ResolveError> {
         let rest = self.door.rest().await?;
         let mut url = request.url().clone();
-        // The crate drops the path of a configured endpoint, while links to the next page contain
-        // it.
+        // Restore the path prefix of a custom endpoint, which the SDK drops. Next-page links
+        // already contain it.
         let before = rest.base().path();
         if !url.path().starts_with(before) {
             let path = format!("{before}{}", url.path().trim_start_matches('/'));

@@ -6,13 +6,13 @@
 //! GO_DISCOVER=/path/to/discover QUORATE=/path/to/quorate cargo bench ... --bench aws_pages
 //! ```
 //!
-//! The first program is this one, which uses the library. The others run if a variable names them:
-//! `quorate discover`, and the command of go-discover, with the same string. An instance in the
-//! reply has all fields that Amazon sends, 2.3 KiB. Like Amazon's API, this one returns pages only
-//! if the client asks for a page size. go-discover does not ask, so in the rows with pages it gets
-//! pages all the same. Times and memory are those of GNU time: user and system seconds, and the
-//! peak of resident memory; the median of the runs. `serve INSTANCES` prints the endpoint and
-//! serves until it is stopped, for measurements with other tools.
+//! The benchmark always measures the library, by running itself. It also measures
+//! `quorate discover` and go-discover with the same query if the variables above are set. An
+//! instance in the response has all fields that Amazon sends, 2.3 KiB. Like Amazon's API, the mock
+//! paginates only if the client asks for a page size. go-discover does not ask, so an extra row
+//! measures it with pagination forced. Times and memory are those of GNU time: user and system
+//! seconds, and the peak of resident memory; the median of the runs. `serve INSTANCES` prints the
+//! endpoint and serves until it is stopped, for measurements with other tools.
 
 use std::error::Error;
 use std::io::{self, Write as _};
@@ -32,14 +32,14 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 /// Runs of each program. The median is printed.
 const RUNS: usize = 5;
 
-/// Instances on a page, the most that Amazon returns.
+/// Page size, the maximum that Amazon allows.
 const PAGE: usize = 1_000;
 
 /// The instance from which all others are generated.
 const MODEL: &str = include_str!("../aws/testdata/instances_1.xml");
 
-/// The API: the number of instances, the page size if it always returns pages, and its calls so
-/// far.
+/// State of the mock API: the number of instances, whether pagination is forced (non-zero), and the
+/// number of requests so far.
 #[derive(Debug, Default)]
 struct Api {
     instances: AtomicUsize,
@@ -61,7 +61,7 @@ fn main() -> Outcome<()> {
     }
 }
 
-/// What a program that uses the library does.
+/// The workload of the library's row: resolves a query and prints the addresses.
 async fn print_addresses(text: &str) -> Outcome<()> {
     let answer = resolve(&Query::parse(text)?, &Io::real()).await?;
     let mut out = io::BufWriter::new(io::stdout().lock());
@@ -101,7 +101,7 @@ async fn answer(State(api): State<Arc<Api>>, form: String) -> String {
     document(from, to, (to < instances).then_some(to))
 }
 
-/// The reply with the instances of one page.
+/// The response with the instances of one page.
 fn document(from: usize, to: usize, next: Option<usize>) -> String {
     let (head, rest) = MODEL
         .split_once("    <item>\n      <reservationId>")
@@ -215,7 +215,7 @@ fn run(api: &Api, path: &str, words: &[&str], text: &str) -> Outcome<Run> {
     })
 }
 
-/// The cells of a row.
+/// Formats the medians of the runs as table cells.
 fn median(runs: &mut [Run]) -> String {
     let found = runs.first().map_or(0, |run| run.found);
     let calls = runs.first().map_or(0, |run| run.calls);

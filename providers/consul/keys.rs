@@ -84,7 +84,7 @@ pub(super) const KEYS: &[Key] = &[
     .variable("CONSUL_HTTP_TOKEN_FILE"),
 ];
 
-/// Which list the query asks for.
+/// The query's `source`, which selects the Consul endpoint, or its default.
 pub(super) fn source(query: &Query) -> &str {
     let default = if query.value("service").is_some() {
         "health"
@@ -94,7 +94,8 @@ pub(super) fn source(query: &Query) -> &str {
     query.value("source").unwrap_or(default)
 }
 
-/// Refuses keys that do not apply to this list. Ignoring them would return too many addresses.
+/// Rejects keys that do not apply to the query's `source`. Silently ignoring a filter would return
+/// too many addresses.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let wrong = |key, why: &str| Err(query.refusal(key, why));
     let has = |key: &str| query.value(key).is_some();

@@ -1,10 +1,10 @@
 //! Addresses from the catalogue of a Consul agent, which may belong to another cluster.
 //!
 //! API: <https://developer.hashicorp.com/consul/api-docs>, v1, read 2026: `health/service/:name`,
-//! `catalog/service/:name`, `catalog/nodes` and `status/peers`, without pages. Authentication:
+//! `catalog/service/:name`, `catalog/nodes` and `status/peers`, without pagination. Authentication:
 //! `X-Consul-Token`. If the agent filtered a list because of the token's permissions or a missing
-//! token, or has no leader, the list may be incomplete, and that is a gap. Rate limits: status 429,
-//! if an operator configured a limit. Addresses: that of the service, or else that of its node;
+//! token, or has no leader, the result is marked as incomplete. Rate limits: status 429, if an
+//! operator configured a limit. Addresses: that of the service, or else that of its node;
 //! `network=wan` and similar choose a tagged address of the node.
 
 mod keys;
@@ -69,7 +69,7 @@ impl Provider for Consul {
     }
 }
 
-/// Reads each requested service. If one of several cannot be read, that is a gap.
+/// Reads each requested service. A service that cannot be read marks the result as incomplete.
 async fn services(rest: &Rest<'_>, is_health: bool, seen: &mut Seen) -> Result<(), ResolveError> {
     let names: Vec<&str> = keys::list(rest.lookup().query, "service").collect();
     let deadline = rest.lookup().limits.deadline;
@@ -174,7 +174,7 @@ fn common(mut call: Call<'_>) -> Call<'_> {
     }
 }
 
-/// Adds all instances of a list, or returns what is wrong with it.
+/// Adds all instances of a list. If any entry is invalid, adds none and returns an error.
 fn add(
     rest: &Rest<'_>,
     operation: &'static str,
@@ -190,7 +190,7 @@ fn add(
     Ok(())
 }
 
-/// Adds a gap if the list may be incomplete.
+/// Marks the result as incomplete if ACLs may have filtered it or the cluster has no leader.
 fn doubts(rest: &Rest<'_>, operation: &'static str, part: &str, reply: &Reply, seen: &mut Seen) {
     if let Some(cause) = withheld(rest.lookup(), reply) {
         let error = rest.error(Kind::Denied, operation).with("cause", cause);
@@ -203,13 +203,13 @@ fn doubts(rest: &Rest<'_>, operation: &'static str, part: &str, reply: &Reply, s
     }
 }
 
-/// Why the list may be incomplete; `None` if it is complete.
+/// Returns the reason if ACLs may have hidden entries of the list.
 fn withheld(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> {
     if reply.header("x-consul-results-filtered-by-acls") == Some("true") {
         return Some("the token may not see all of the list");
     }
-    // Consul says whether a list was filtered only if a token was sent, and only since version
-    // 1.11, which also introduced this header.
+    // Consul reports ACL filtering only if a token was sent, and only since 1.11. That version also
+    // added `X-Consul-Query-Backend`, so its absence identifies older agents.
     let is_old = reply.header("x-consul-query-backend").is_none();
     let is_empty = reply.body.trim_ascii() == b"[]";
     match reply.header("x-consul-default-acl-policy") {
@@ -223,8 +223,8 @@ fn withheld(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> {
     }
 }
 
-/// The kind of error in a reply. Consul describes some errors only in the text, with an unspecific
-/// status.
+/// Classifies a response. Some Consul errors have a generic status and can only be recognised by
+/// their message.
 fn judge(reply: &Reply) -> Option<Kind> {
     let says = |words: &str| {
         let text = std::str::from_utf8(&reply.body).unwrap_or_default();

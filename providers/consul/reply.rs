@@ -1,6 +1,7 @@
-//! The format of Consul's lists, and their conversion to instances.
+//! Response types for Consul's lists, and their conversion to instances.
 //!
-//! This module does no I/O. An error is a phrase that follows `the list`.
+//! This module does no I/O. Errors are sentence fragments, which the caller prefixes with "the
+//! list".
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,7 @@ struct Service {
     meta: Option<BTreeMap<String, String>>,
 }
 
-/// An entry of `catalog/nodes`, and the node in one of `health/service`.
+/// An entry of `catalog/nodes`, or the node within an entry of `health/service`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Node {
@@ -110,8 +111,8 @@ impl Listed {
 impl Node {
     pub(super) fn instance(self, call: &'static str) -> Result<Instance, String> {
         let mut instance = Instance::from_call(call);
-        // The main address has no network name. `network=` finds the same address among the tagged
-        // ones.
+        // The main address needs no network name: it is repeated among the tagged addresses, where
+        // `network=` can select it.
         if !self.address.is_empty() {
             instance.addresses.push(address(&self.address)?);
         }
@@ -145,8 +146,8 @@ fn with_service(node: Node, service: Service, call: &'static str) -> Result<Inst
     Ok(instance)
 }
 
-/// A server in `status/peers`. The address has raft's port, at which no agent can join, so the port
-/// is dropped.
+/// Converts an entry of `status/peers`. Its port is dropped, because agents cannot join through the
+/// Raft port.
 pub(super) fn peer(text: &str) -> Result<Instance, String> {
     let (host, _port) = place::parse(text)?;
     Ok(Instance::from_call(PEERS).with_address(Address::from_host(host)))

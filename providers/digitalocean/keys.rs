@@ -1,12 +1,12 @@
-//! The keys of `provider=digitalocean`, and the settings that they form.
+//! The query keys of `provider=digitalocean`, and the settings parsed from them.
 //!
-//! This module does no I/O. `tag_name` or `group_of` is required: go-discover would list every
-//! droplet of an account.
+//! This module does no I/O. `tag_name` or `group_of` is required, unlike in go-discover, which by
+//! default lists every droplet of an account.
 
 use crate::keys::check_words;
 use crate::{Key, Query};
 
-/// The provider's own keys, sorted.
+/// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::secret(
         "api_token",
@@ -51,7 +51,7 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// Why a droplet is left out; `None` if it is not.
+    /// Returns why a droplet is excluded, or `None` if it matches.
     pub(super) fn refuses(self, region: Option<&str>, status: &str) -> Option<String> {
         match (self.region, region) {
             (Some(wanted), Some(found)) if wanted != found => {

@@ -2,9 +2,9 @@
 //!
 //! API v2, <https://docs.digitalocean.com/reference/api/reference/droplets/>, read 2026.
 //! Authentication: a token with `droplet:read`, and `tag:read` if a tag is given. Rate limits:
-//! 5,000 requests an hour and 250 a minute, then status 429 with `Retry-After`. Pages: 200
-//! droplets, with a link to the next page. Addresses: private IPv4 in the droplet's VPC, public
-//! IPv4 and IPv6. The API filters by tag; region and status are checked here.
+//! 5,000 requests an hour and 250 a minute, then status 429 with `Retry-After`. Pagination: 200
+//! droplets per page, with a link to the next page. Addresses: private IPv4 in the droplet's VPC,
+//! public IPv4 and IPv6. The API filters by tag; region and status are checked here.
 
 mod keys;
 mod pools;
@@ -31,7 +31,7 @@ const ENDPOINT: &str = "https://api.digitalocean.com";
 
 const OPERATION: &str = "list droplets";
 
-/// Droplets on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: &str = "200";
 
 /// The provider `digitalocean`.
@@ -52,7 +52,7 @@ impl Provider for DigitalOcean {
     }
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
-        // An empty tag asks for every droplet on purpose.
+        // Accept an empty `tag_name`, which is the explicit way to select every droplet.
         if query.has("tag_name") {
             return Ok(());
         }
@@ -83,7 +83,7 @@ impl Provider for DigitalOcean {
                 seen.instances
                     .extend(droplets.map(|one| group::within(members.as_deref(), one)));
                 let Some(next) = next else { return Ok(()) };
-                // The link may lack the tag, and the vendor's own library adds it too.
+                // Add the tag again, as the vendor's client does, because the link may omit it.
                 call = tagged(pages.follow(&next)?);
             }
         })

@@ -36,7 +36,7 @@ impl<T> Page<T> {
     }
 }
 
-/// The ids of the droplets in the query's pool; `None` if it asks for no pool.
+/// The ids of the droplets in the query's pool; `None` if `group_of` is not set.
 pub(super) async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

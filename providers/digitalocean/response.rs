@@ -1,4 +1,4 @@
-//! The format of a page of droplets, and its conversion to instances.
+//! Response types for a page of droplets, and its conversion to instances.
 //!
 //! This module does no I/O. A droplet may lack its region or its networks while it is being created
 //! or moved.
@@ -77,7 +77,7 @@ impl Links {
 }
 
 impl Droplet {
-    /// The droplet as an instance, marked as left out if it does not match.
+    /// Converts to an [`Instance`], marked as excluded if it does not match.
     pub(super) fn instance(self, wanted: Wanted<'_>) -> Instance {
         let region = self.region.map(|region| region.slug);
         let status = self

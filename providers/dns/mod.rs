@@ -1,9 +1,10 @@
 //! The addresses of host names: records of type A and AAAA.
 //!
-//! It queries both types. A name without records is a gap, unless `min_records=0` is set: the name
-//! may appear later, and an agent must not create a cluster because it believes that there are no
-//! others. A name server that fails is always a gap. It works with every service that offers names
-//! over DNS: Consul, Nomad, Docker Swarm's `tasks.<service>`, Cloud Map, Fly.io.
+//! It queries both types. A name without records marks the result as incomplete, unless
+//! `min_records=0` is set: the name may appear later, and an agent must not bootstrap a new cluster
+//! in the belief that it has no peers. A name server failure always marks the result as incomplete.
+//! The provider works with every service that offers names over DNS: Consul, Nomad, Docker Swarm's
+//! `tasks.<service>`, Cloud Map, Fly.io.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Prints what comes and goes among the addresses that several config strings resolve to.
+//! Watches several config strings, and prints the addresses that are added and removed.
 //!
 //! ```text
 //! cargo run -p quorate-providers --example watch -- 'provider=dns name=localhost' \
@@ -17,7 +17,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for text in std::env::args().skip(1) {
         watch = watch.with_query(Query::parse(&text)?);
     }
-    // Keeps the last answers on disk, for a start at which no API answers.
+    // Cache the latest results on disk, in case the APIs are unreachable at the next start.
     if let Some(folder) = std::env::var_os("WATCH_CACHE") {
         watch = watch.with_cache(folder);
     }

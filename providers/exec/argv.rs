@@ -6,7 +6,8 @@
 //! backquote; elsewhere it escapes any character. Variables, patterns and operators have no
 //! meaning.
 
-/// Splits a command into the program and its arguments. The error is a phrase that follows the key.
+/// Splits a command into the program and its arguments. The error is a sentence fragment, printed
+/// after the key's name.
 pub(super) fn split(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

@@ -1,9 +1,9 @@
 //! Addresses that a program prints, with go-netaddrs' protocol and extensions.
 //!
 //! Protocol: <https://github.com/hashicorp/go-netaddrs>, read 2026. The program prints addresses
-//! separated by white space and ends with exit code 0, or ends with another code and prints the
-//! reason on standard error. Extensions: quotes in the command, ports, JSON, and an exit code for
-//! incomplete answers. A single invalid word makes the whole output invalid, and so does an empty
+//! separated by white space and exits with code 0, or exits with another code and prints the reason
+//! on standard error. Extensions: quotes in the command, ports, JSON, and an exit code for
+//! incomplete results. A single invalid word makes the whole output invalid, and so does an empty
 //! output: an empty list is `[]`. The command is not passed to a shell. The program gets the
 //! variables `PATH`, `HOME`, `LANG` and those that `environment` names, so that it gets no secrets
 //! by accident. Errors quote the last line of its standard error, so a program must not print
@@ -54,7 +54,7 @@ const KEYS: &[Key] = &[
     .checked(check_timeout),
 ];
 
-/// The name of the call in explanations.
+/// The operation name shown in errors and diagnostic output.
 const CALL: &str = "run the program";
 
 /// The variables that every program gets.
@@ -129,7 +129,7 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
     let mut environment: BTreeMap<String, String> = passed.collect();
     let path = || PATH.to_owned();
     environment.entry("PATH".to_owned()).or_insert_with(path);
-    // Shorter than the time limit of the lookup, so that the error names the program.
+    // Time out before the lookup does, so that the error can name the program.
     let own = lookup.limits.deadline.mul_f64(0.9);
     Ok(Command {
         argv,

@@ -1,11 +1,12 @@
 //! Parses the output of a program: words, JSON lines, or a JSON list.
 //!
-//! This module does no I/O. An error is a phrase that follows `the output`.
+//! This module does no I/O. Errors are sentence fragments such as "is empty", which the caller
+//! prefixes with "the output".
 
 use crate::list::{self, Entry};
 use crate::{Host, Instance, place};
 
-/// The instances in an output.
+/// Parses a program's standard output into instances.
 pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instance>, String> {
     let text = crate::decode_text(stdout).map_err(|_no_text| "is not UTF-8")?;
     let text = text.trim();
@@ -13,8 +14,8 @@ pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instanc
         return Err("is empty; no address is `[]`".to_owned());
     }
     let wrong = |error: serde_json::Error| format!("is wrong: {error}");
-    // `[fd00::1]:8301` begins like a list. In a list of addresses, no colon stands outside of
-    // quotes.
+    // A leading `[` does not imply JSON: it also starts an IPv6 address such as `[fd00::1]:8301`.
+    // So a JSON error is reported only if the output looks like a JSON list.
     match serde_json::from_str::<Vec<Entry>>(text) {
         Ok(list) => return list::instances(list, call),
         Err(error) if is_json_list(text) => return Err(wrong(error)),
@@ -37,7 +38,7 @@ fn is_json_list(text: &str) -> bool {
 }
 
 /// An address with an optional port, or a name with a port, with or without double quotes. A name
-/// without a port is refused, because a single word is more likely a part of a message.
+/// without a port is rejected, because a single word is more likely a part of a message.
 fn address(word: &str, call: &'static str) -> Result<Instance, String> {
     let inner = word
         .strip_prefix('"')

@@ -1,7 +1,7 @@
 //! Instances of Exoscale with a label, or of an instance pool.
 //!
 //! API v2, as in the vendor's client egoscale, read 2026. Each zone has its own host. Requests are
-//! signed with EXO2-HMAC-SHA256. Lists have no pages. Addresses: public ones in the list of
+//! signed with EXO2-HMAC-SHA256. Lists are not paginated. Addresses: public ones in the list of
 //! instances, private ones in the leases of each managed private network.
 
 mod reply;
@@ -110,7 +110,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// The API of the zone, with signed requests.
+/// Creates a client for the zone's API that signs its requests.
 async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     let rest = Rest::open(lookup, "https://api.exoscale.com").await?;
     let key = lookup.value("api_key").ok_or_else(|| {

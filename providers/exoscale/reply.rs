@@ -1,4 +1,4 @@
-//! The format of instances and private networks.
+//! Response types for instances and private networks.
 //!
 //! This module does no I/O.
 
@@ -60,7 +60,7 @@ impl Machine {
         all.map(|network| network.id.clone()).collect()
     }
 
-    /// The instance with its public addresses, marked as left out if it is not running.
+    /// The instance with its public addresses, marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
         let public = [self.public_ip, self.ipv6_address].into_iter();
         let public = public.filter_map(|text| text?.parse().ok());

@@ -21,7 +21,7 @@ pub(super) struct Exo2 {
 }
 
 impl Exo2 {
-    /// The header for a request that is valid until this Unix time.
+    /// Computes the `Authorization` header. `expires` is a Unix time in seconds.
     pub(super) fn authorization(&self, path: &str, expires: u64) -> String {
         // The empty lines stand for body, parameters and headers.
         let text = format!("GET {path}\n\n\n\n{expires}");

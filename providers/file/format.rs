@@ -1,6 +1,7 @@
 //! Parses the content of a file: JSON, YAML, or one host per line.
 //!
-//! This module does no I/O. An error is a phrase that follows `the list`.
+//! This module does no I/O. Errors are sentence fragments such as "is empty", which the caller
+//! prefixes with "the list".
 
 use std::path::Path;
 
@@ -30,7 +31,8 @@ impl Format {
     }
 }
 
-/// The hosts in a text. An empty text is an error, because the file may be incomplete.
+/// Parses the hosts in a file's content. Empty content is an error, because another program may
+/// still be writing the file.
 pub(super) fn instances(
     format: Format,
     text: &str,

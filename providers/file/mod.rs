@@ -2,10 +2,11 @@
 //!
 //! Format:
 //! <https://prometheus.io/docs/prometheus/latest/configuration/configuration/#file_sd_config>, read
-//! 2026. If one of several files cannot be read or is invalid, that is a gap; if there is only one,
-//! it is an error. An empty file counts as invalid, because another program may be writing it. An
-//! empty list is `[]` or a comment. Every host gets the tags `file` and `file_modified`, in seconds
-//! since 1970. [`Provider::folders`] names the folders to watch for changes.
+//! 2026. If one of several files cannot be read or is invalid, the result is marked as incomplete;
+//! if it is the only file, the lookup fails. An empty file counts as invalid, because another
+//! program may be writing it. An empty list is `[]` or a comment. Every host gets the tags `file`
+//! and `file_modified`, in seconds since 1970. [`Provider::folders`] names the directories to watch
+//! for changes.
 
 mod format;
 #[cfg(test)]
@@ -48,7 +49,7 @@ const KEYS: &[Key] = &[
     .checked(check_paths),
 ];
 
-/// The name of the call in explanations.
+/// The operation name shown in errors and diagnostic output.
 const CALL: &str = "read the file";
 
 /// The provider `file`.
@@ -93,7 +94,7 @@ impl Provider for FileList {
     }
 }
 
-/// Reads each file that matches the path. One that cannot be read is a gap.
+/// Reads each file that matches `pattern`. An unreadable file marks the result as incomplete.
 async fn read_files(lookup: Lookup<'_>, pattern: &str, seen: &mut Seen) {
     for path in matching(lookup, pattern, seen).await {
         if let Err(error) = read_file(lookup, &path, seen).await {
@@ -129,7 +130,7 @@ fn marked(mut instance: Instance, path: &Path, file: &File) -> Instance {
     instance
 }
 
-/// Marks an instance as left out if it lacks one of the labels.
+/// Marks an instance as excluded if it lacks one of the labels.
 fn chosen(instance: Instance, labels: &BTreeMap<&str, &str>) -> Instance {
     let mut wanted = labels.iter();
     let lacking =
@@ -140,7 +141,8 @@ fn chosen(instance: Instance, labels: &BTreeMap<&str, &str>) -> Instance {
     }
 }
 
-/// The files that match the path. A folder that cannot be listed is a gap.
+/// Expands the `*` in a path. Marks the result as incomplete if the directory cannot be listed, or
+/// if no files or too many files match.
 async fn matching(lookup: Lookup<'_>, path: &str, seen: &mut Seen) -> Vec<PathBuf> {
     let Some((before, after)) = file_name(path).split_once('*') else {
         return vec![PathBuf::from(path)];

@@ -13,10 +13,10 @@ use crate::{File, FileError, Kind, Lookup, ResolveError, Rest, Secret};
 
 use super::{NAME, metadata, sdk};
 
-/// The largest file. Chosen: the key file of a service account has 3 KiB.
+/// Maximum size of a credentials file. A service account key is about 3 KiB.
 const FILE_BYTES_MAX: usize = 64 << 10;
 
-/// The file of the command `gcloud`, relative to the home directory.
+/// The credentials file that `gcloud` writes, relative to the home directory.
 const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
 
 const READ: &str = "read the credentials file";
@@ -63,7 +63,8 @@ struct Token {
 }
 
 impl Source {
-    /// Finds the first of these: the configured file, the file of `gcloud`, the metadata server.
+    /// Finds the first of these: the configured file, `gcloud`'s credentials file, the metadata
+    /// server.
     pub(super) async fn find(lookup: Lookup<'_>) -> Result<Self, ResolveError> {
         if let Some(path) = lookup.value("credentials_file") {
             let file = open(lookup, &path).await.map_err(|error| match error {
@@ -76,14 +77,14 @@ impl Source {
             return Ok(Self::Machine);
         };
         let path = format!("{}/{GCLOUD_FILE}", home.trim_end_matches('/'));
-        // This file is only a default. If `HOME` belongs to another user, it cannot be read and is
-        // ignored.
+        // The user did not configure this file, so ignore read errors. They occur, for example,
+        // when `HOME` belongs to another user.
         let file = open(lookup, &path).await;
         let found = file.ok().map(|file| parse(&path, &file)).transpose()?;
         Ok(found.unwrap_or(Self::Machine))
     }
 
-    /// The project in the file.
+    /// The project id from the credentials file, if it has one.
     pub(super) fn project(&self) -> Option<&str> {
         match self {
             Self::Library { project, .. } => project.as_deref(),
@@ -91,7 +92,7 @@ impl Source {
         }
     }
 
-    /// A new token.
+    /// Fetches a new access token.
     pub(super) async fn token(&self, rest: &Rest<'_>) -> Result<Secret, ResolveError> {
         match self {
             Self::Machine => metadata::token(rest).await,
@@ -116,7 +117,7 @@ async fn open(lookup: Lookup<'_>, path: &str) -> Result<File, FileError> {
 fn parse(path: &str, file: &File) -> Result<Source, ResolveError> {
     let text = crate::decode_text(&file.bytes);
     let text = text.map_err(|why| wrong(path).with("cause", &format!("it {why}")))?;
-    // The parser's error may quote the file, which is a secret.
+    // Report only the line number, because the parse error could quote secrets from the file.
     let json: Value = serde_json::from_str(&text)
         .map_err(|error| wrong(path).with("cause", &format!("no JSON at line {}", error.line())))?;
     let text = |name: &str| json.get(name).and_then(Value::as_str).map(str::to_owned);

@@ -32,7 +32,8 @@ impl Members {
     }
 }
 
-/// The page of an empty group is an empty object. Any other field means that this is another API.
+/// A page of a group's instances. An empty group returns `{}`, so no field can be required. Unknown
+/// fields are rejected instead, so that unrelated JSON is not mistaken for an empty group.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Page {
@@ -62,7 +63,7 @@ impl Managed {
     }
 }
 
-/// The instances of all groups with this name. Each zone and region may have one.
+/// Lists the instances of all groups named `group`. Names are unique only within a zone or region.
 pub(super) async fn members(
     session: &Session<'_>,
     group: &str,

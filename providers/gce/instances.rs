@@ -14,7 +14,7 @@ use super::lists::{self, List};
 use super::session::Session;
 use super::zones;
 
-/// The call for all zones.
+/// The API operation that lists instances across all zones.
 const OPERATION: &str = "instances.aggregatedList";
 
 /// The fields that are requested for an instance.
@@ -66,12 +66,12 @@ struct Access {
     external_ipv6: Option<String>,
 }
 
-/// The most zones that are read individually for a pattern. Chosen: a region has three or four, and each
-/// zone costs a call.
+/// If `zone_pattern` matches at most this many zones, they are listed individually, at one request
+/// each. A region has three or four zones.
 const ZONES_MAX: usize = 10;
 
-/// How many tenths of the time limit the call that covers all zones gets. In very large projects it
-/// takes too long, and the rest of the time is for reading the zones individually.
+/// Tenths of the remaining time given to the aggregated list of all zones. That list is too slow in
+/// very large projects, so the rest is reserved for listing the zones individually.
 const TENTHS: u32 = 7;
 
 /// Adds the matching instances.
@@ -89,7 +89,8 @@ pub(super) async fn read(
                 return zones::read(session, zones, settings, members, seen).await;
             }
             Err(error) if error.kind() == Kind::Query => return Err(error),
-            // The permission to list instances does not include listing zones.
+            // Too many zones match, or listing zones failed (it needs a separate permission). Fall
+            // back to the aggregated list.
             Ok(_) | Err(_) => {}
         }
     }
@@ -129,7 +130,7 @@ async fn everywhere(
     .await
 }
 
-/// Converts an instance. `call` is the call that returned it.
+/// Converts the API's description to an [`Instance`]. `call` names the operation that returned it.
 pub(super) fn instance(
     call: &'static str,
     machine: Machine,
@@ -145,7 +146,7 @@ pub(super) fn instance(
     instance.zone = Some(zone.to_owned());
     instance.tags = machine.labels;
     if !machine.tags.items.is_empty() {
-        // This name cannot be that of a label, because labels have no dot in their name.
+        // `tags.items` cannot collide with a label, because label names contain no dots.
         let tags = machine.tags.items.join(",");
         instance.tags.insert("tags.items".to_owned(), tags);
     }

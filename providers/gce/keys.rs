@@ -1,14 +1,14 @@
-//! The keys of `provider=gce`, and the settings that they form.
+//! The query keys of `provider=gce`, and the settings parsed from them.
 //!
-//! This module does no I/O. Values become parts of a filter, so characters that could end a text
-//! there are escaped or refused. go-discover inserts them unchanged.
+//! This module does no I/O. Values are inserted into a filter expression, so characters that could
+//! end a string literal are escaped or rejected. go-discover inserts them unchanged.
 
 use regex_lite::Regex;
 
 use crate::keys::check_words;
 use crate::{Key, Query, QueryError};
 
-/// The provider's own keys, sorted. Names and meaning are those of go-discover.
+/// Provider-specific query keys, sorted by name. They are compatible with go-discover.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "credentials_file",
@@ -66,13 +66,13 @@ const STATES: &[&str] = &[
     "DEPROVISIONING",
 ];
 
-/// The longest name or label in the API.
+/// Maximum length of a name or label in the API.
 const NAME_CHARS_MAX: usize = 63;
 
-/// The longest project id, which may have a domain in front. Chosen: three times the longest name.
+/// Maximum length of a project id. It leaves room for a domain prefix.
 const PROJECT_CHARS_MAX: usize = 3 * NAME_CHARS_MAX;
 
-/// A checked query.
+/// The settings of a validated query.
 #[derive(Debug, Clone)]
 pub(super) struct Settings {
     /// The API's filter; `None` for all instances.
@@ -85,7 +85,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Reads and checks the keys, without a call.
+    /// Parses and validates the query without any I/O.
     pub(super) fn from_query(query: &Query) -> Result<Self, QueryError> {
         let group = query.value("instance_group").map(str::to_owned);
         let filter = filter(query)?;
@@ -163,7 +163,7 @@ fn filter(query: &Query) -> Result<Option<String>, QueryError> {
     })
 }
 
-/// Quotes a text for the filter.
+/// Quotes a string for the filter.
 pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }

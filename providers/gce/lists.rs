@@ -1,7 +1,8 @@
 //! Reads lists page by page, including those for all zones and regions.
 //!
-//! If a zone or region cannot be read, the reply has a warning, and the list continues
-//! (`returnPartialSuccess`). Each such warning becomes one gap.
+//! If a zone or region cannot be read, the response has a warning, and the list continues
+//! (`returnPartialSuccess`). Each such warning is recorded as a [`crate::Gap`], a missing part of
+//! the result.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use super::session::Session;
 /// The highest `maxResults` that the API accepts.
 pub(super) const PAGE_SIZE: &str = "500";
 
-/// A list for all zones and regions.
+/// Parameters of an aggregated list request, which covers all zones and regions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct List<'a> {
     pub(super) operation: &'static str,
@@ -26,7 +27,7 @@ pub(super) struct List<'a> {
     /// The requested fields of one element.
     pub(super) fields: &'static str,
     pub(super) filter: Option<&'a str>,
-    /// The `kind` of the reply.
+    /// The expected `kind` field of the response.
     pub(super) kind: &'static str,
 }
 
@@ -34,8 +35,7 @@ pub(super) struct List<'a> {
 #[serde(rename_all = "camelCase")]
 struct Page {
     kind: String,
-    /// Missing if no zone or region has an element. `kind` then shows that the reply is the right
-    /// list.
+    /// Absent if the list is empty, so the response is validated by `kind` instead.
     #[serde(default)]
     items: BTreeMap<String, Scope>,
     next_page_token: Option<String>,
@@ -44,7 +44,7 @@ struct Page {
     warning: Option<Warning>,
 }
 
-/// A zone or region of a page.
+/// The entries of one zone or region within a page.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Scope {
@@ -61,7 +61,7 @@ pub(super) struct Manager {
     pub(super) name: String,
 }
 
-/// A part that could not be read, or a message that a page is empty.
+/// An API warning: either part of the list could not be read, or the page is empty.
 #[derive(Debug, Deserialize)]
 pub(super) struct Warning {
     code: String,
@@ -141,7 +141,7 @@ pub(super) async fn read(
     .await
 }
 
-/// Adds a gap for each part that a page could not read.
+/// Records each zone or region that the page reports as unreadable as missing from the result.
 fn note(page: &Page, settings: &Settings, seen: &mut Seen, error: impl Fn(Kind) -> ResolveError) {
     let told = |warning: &Option<Warning>| warning.as_ref()?.error(&error);
     let mut gaps = Vec::new();
@@ -152,7 +152,7 @@ fn note(page: &Page, settings: &Settings, seen: &mut Seen, error: impl Fn(Kind) 
         let unreachable = error(Kind::Unavailable).with("cause", "unreachable");
         gaps.push((name.as_str(), unreachable));
     }
-    // A warning that only summarises those of the zones and regions adds no gap.
+    // Skip the page's `UNREACHABLE` warning if it only summarises the failures collected above.
     let is_sum = page
         .warning
         .as_ref()

@@ -2,8 +2,8 @@
 //! service account.
 //!
 //! Protocol: <https://cloud.google.com/compute/docs/metadata/querying-metadata>, read 2026.
-//! Requests do not use a proxy. A reply is accepted only with Google's identifying header, because
-//! some networks, such as those of hotels, answer requests for every host.
+//! Requests do not use a proxy. A response is accepted only with Google's identifying header,
+//! because some networks, such as those of hotels, answer requests for every host.
 
 use serde::Deserialize;
 
@@ -12,17 +12,17 @@ use crate::{Kind, Reply, ResolveError, Rest, Secret};
 /// The server's name within Google's cloud.
 const HOST: &str = "metadata.google.internal";
 
-/// The variable for another host, with an optional port.
+/// Environment variable that overrides the host. It may include a port.
 const HOST_VARIABLE: &str = "GCE_METADATA_HOST";
 
-/// The metadata server gets the lookup's time limit divided by this number, because it may not
-/// answer outside Google's cloud.
+/// The metadata timeout is the lookup timeout divided by this number. It is shorter because
+/// requests may hang outside Google Cloud.
 const SHARE: u32 = 3;
 
 const PROJECT: &str = "ask the metadata server for the project";
 const TOKEN: &str = "ask the metadata server for a token";
 
-/// The longest project id, as in a query.
+/// Maximum length of a project id, the same as for the `project_name` key.
 const PROJECT_CHARS_MAX: usize = 189;
 
 #[derive(Debug, Deserialize)]
@@ -48,7 +48,7 @@ pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
 pub(super) async fn token(rest: &Rest<'_>) -> Result<Secret, ResolveError> {
     let path = "computeMetadata/v1/instance/service-accounts/default/token";
     let reply = ask(rest, TOKEN, path).await?;
-    // The parser's error may quote the text, which is a secret.
+    // Discard the parse error, because it could quote the token.
     match serde_json::from_slice::<Token>(&reply.body) {
         Ok(token) if !token.access_token.is_empty() => Ok(Secret::new(token.access_token)),
         _ => Err(rest.error(Kind::Answer, TOKEN).with("reply", "no token")),

@@ -6,15 +6,15 @@
 //! read one by one. The API filters, and returns only the requested fields, because the metadata of
 //! an instance may take half a mebibyte. Keys and filters are go-discover's.
 //!
-//! - Credentials: `credentials_file` or `GOOGLE_APPLICATION_CREDENTIALS`, the file of `gcloud`, or
-//!   the metadata server. Google's library handles the files; this crate asks the metadata server
-//!   itself, with time and size limits and without a proxy.
+//! - Credentials: `credentials_file` or `GOOGLE_APPLICATION_CREDENTIALS`, `gcloud`'s credentials
+//!   file, or the metadata server. Google's library handles the files; this crate asks the metadata
+//!   server itself, with time and size limits and without a proxy.
 //! - Permissions: `compute.instances.list`; with `instance_group` also
 //!   `compute.instanceGroupManagers.list` and `.get`; for `zone_pattern` `compute.zones.list`
 //!   helps. The scope `compute.readonly` is sufficient.
-//! - Rate limits: list requests per project and minute; a lookup retries within its time limit.
+//! - Rate limits: list requests per project and minute; a lookup retries within its timeout.
 //! - Address kinds: internal and external IPv4 and IPv6 of each interface; those of the second and
-//!   further interfaces only with `network`.
+//!   further interfaces only if `network=` selects them.
 
 mod credentials;
 mod groups;

@@ -1,7 +1,8 @@
-//! The project to search: that of the query, else that of the machine, as in go-discover.
+//! Determines the project to search: from the query, else from this machine's metadata, as in
+//! go-discover.
 //!
-//! A variable and the credentials file are used only outside Google Cloud: a key file often belongs to a
-//! central project that has no instances.
+//! `GOOGLE_CLOUD_PROJECT` and the credentials file are used only outside Google Cloud: a key file
+//! often belongs to a central project that has no instances.
 
 use std::time::Duration;
 
@@ -10,22 +11,20 @@ use crate::{ResolveError, Rest};
 use super::credentials::Source;
 use super::metadata;
 
-/// The variable that Google's programs use.
+/// The environment variable that Google's tools read.
 const VARIABLE: &str = "GOOGLE_CLOUD_PROJECT";
 
-/// The time for a reply of the metadata server if a project is known without it. Chosen: the server
-/// answers within milliseconds.
+/// Timeout for the metadata server when there is a fallback project. It is short because the server
+/// normally responds within milliseconds.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A project.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Project {
     pub(super) id: String,
-    /// The origin of its name; `None` if it is in the query.
+    /// Where the id came from, for messages; `None` if from the query.
     pub(super) origin: Option<&'static str>,
 }
 
-/// Finds the project.
 pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, ResolveError> {
     let lookup = rest.lookup();
     if let Some(id) = lookup.query.value("project_name") {
@@ -40,7 +39,8 @@ pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, Re
     };
     let variable = lookup.io.environment().value(VARIABLE);
     let elsewhere = match (variable, source.project()) {
-        // The metadata server returned the token, so it can be reached and knows the project.
+        // No fallback is needed: the token also comes from the metadata server, so that server must
+        // be reachable anyway.
         _ if matches!(source, Source::Machine) => None,
         (Some(id), _) => Some(of(id, VARIABLE)),
         (None, Some(id)) => Some(of(id.to_owned(), "the credentials file")),

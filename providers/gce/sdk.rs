@@ -22,12 +22,12 @@ const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
 
 const OPERATION: &str = "make a token";
 
-/// The most causes of an error that are listed.
+/// Maximum number of errors from a source chain that a message includes.
 const CAUSES_MAX: usize = 8;
 
-/// A token for the credentials of a file.
+/// Fetches an access token. `json` is the content of a credentials file.
 pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
-    // This fails if the process has a provider already, which is fine.
+    // This fails harmlessly if a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     let work = tokio::task::spawn_blocking(move || within(json, deadline));
     work.await.unwrap_or_else(|_panicked| {
@@ -78,7 +78,7 @@ fn build(json: Value) -> Result<AccessTokenCredentials, BuildError> {
     }
 }
 
-/// An error and its causes, on one line. The library's own text is too general.
+/// Formats an error and its sources on one line. The library's top-level message is too vague.
 fn causes(error: &(dyn Error + 'static)) -> String {
     let mut next = Some(error);
     let chain = std::iter::from_fn(|| {

@@ -22,7 +22,7 @@ pub(super) struct Session<'a> {
     source: Arc<Source>,
     token: Arc<Mutex<Token>>,
     project: Project,
-    /// When the time limit of the lookup ends, by the clock of its [`crate::Io`].
+    /// The lookup's deadline, as elapsed time on the clock of its [`crate::Io`].
     until: Duration,
 }
 
@@ -52,7 +52,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// The API, without the token.
+    /// The unauthenticated REST client.
     pub(super) const fn rest(&self) -> &Rest<'a> {
         &self.rest
     }
@@ -79,8 +79,8 @@ impl<'a> Session<'a> {
         )
     }
 
-    /// Sends a call. If the token is refused, it repeats the call once with a new one: the metadata
-    /// server may return a token that is about to expire.
+    /// Sends a call. If the token is rejected, it retries once with a new one: the metadata server
+    /// may return a token that is about to expire.
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         call: impl for<'r> Fn(&'r Rest<'r>) -> Call<'r>,
@@ -95,7 +95,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// A new token in place of the refused one; `None` if it was renewed before.
+    /// Returns a replacement for the rejected token. A session renews its token only once, so this
+    /// returns `None` if the renewed token was rejected too.
     async fn renewed(&self, refused: &Secret) -> Result<Option<Secret>, ResolveError> {
         let mut token = self.token.lock().await;
         if token.text.reveal() != refused.reveal() {
@@ -127,9 +128,8 @@ struct Detail {
     reason: String,
 }
 
-/// The kind of error in a reply. The API uses status 403 for an exceeded quota, and 400 for a wrong
-/// filter (<https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-api-errors>, read
-/// 2026).
+/// Classifies a response. The API uses status 403 for an exceeded quota, and 400 for a wrong filter
+/// (<https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-api-errors>, read 2026).
 fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let failure: Option<Failure> = serde_json::from_slice(&reply.body).ok();

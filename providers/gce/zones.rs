@@ -1,5 +1,5 @@
-//! Reads zones individually, as go-discover does: if a pattern matches few zones, and if the call over all
-//! zones takes too long.
+//! Lists instances zone by zone, as go-discover does. This is used when `zone_pattern` matches few
+//! zones, or when the aggregated list of all zones times out.
 //!
 //! API: <https://cloud.google.com/compute/docs/reference/rest/v1/zones/list> and
 //! <https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>, read 2026.
@@ -20,11 +20,11 @@ use super::session::Session;
 const ZONES: &str = "zones.list";
 const INSTANCES: &str = "instances.list";
 
-/// Zones that are read at the same time. Chosen: a project has about a hundred, and each takes about a
-/// tenth of a second.
+/// Maximum number of zones read concurrently. A project has about 100 zones, and each takes about
+/// 100 ms.
 const AT_ONCE: usize = 10;
 
-/// How many zone names the error for a pattern without matches lists.
+/// Number of similar zone names to suggest when `zone_pattern` matches no zone.
 const NAMES_SHOWN: usize = 3;
 
 #[derive(Debug, Deserialize)]
@@ -43,7 +43,7 @@ struct Zone {
 #[serde(rename_all = "camelCase")]
 struct Page {
     kind: String,
-    /// Missing if the zone is empty. `kind` then shows that the reply is the right list.
+    /// Absent if the zone is empty, so the response is validated by `kind` instead.
     #[serde(default)]
     items: Vec<Machine>,
     next_page_token: Option<String>,
@@ -53,7 +53,7 @@ struct Page {
 /// The zones that match the query.
 ///
 /// # Errors
-/// Those of a call, and [`Kind::Query`] if no zone matches.
+/// Any request error, or [`Kind::Query`] if no zone matches.
 pub(super) async fn wanted(
     session: &Session<'_>,
     settings: &Settings,
@@ -86,7 +86,8 @@ pub(super) async fn wanted(
     Err(error.with("cause", &cause))
 }
 
-/// Adds the instances of these zones. A zone that cannot be read is a gap with its name.
+/// Adds the instances of these zones. A zone that cannot be read is recorded as missing from the
+/// result.
 pub(super) async fn read(
     session: &Session<'_>,
     zones: Vec<String>,
@@ -104,7 +105,7 @@ pub(super) async fn read(
     let mut all = stream::iter(zones).map(one).buffered(AT_ONCE);
     while let Some((zone, found, outcome)) = all.next().await {
         let error = outcome.err();
-        // If a reply does not have the form of the API, nothing from it is used.
+        // After a malformed response, discard everything that was read from this zone.
         if error.as_ref().map(ResolveError::kind) != Some(Kind::Answer) {
             seen.instances.extend(found.instances);
             seen.gaps.extend(found.gaps);

@@ -1,8 +1,8 @@
 //! The servers of a project in Hetzner Cloud.
 //!
-//! The structs are pure. Until July 2026 the field with a server's location was
-//! `datacenter.location`, and since then it is `location`; both are read. `public_net.ipv6` has
-//! only the server's network and not its address, so it is not used.
+//! Until July 2026 the field with a server's location was `datacenter.location`, and since then it
+//! is `location`; both are read. `public_net.ipv6` has only the server's network and not its
+//! address, so it is not used.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ const SERVERS: &str = "list servers";
 
 const NETWORKS: &str = "find the network";
 
-/// Servers on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: &str = "50";
 
 #[derive(Debug, Deserialize)]
@@ -119,10 +119,10 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     }
 }
 
-/// The network in `network=`, if that is a name. Servers only list the ids of their networks.
+/// Looks up the network if `network=` is a name, because servers list their networks only by id.
 async fn named_network(rest: &Rest<'_>) -> Result<Option<Network>, ResolveError> {
     let wanted = rest.lookup().query.value("network");
-    // Ids need no call, and address ranges are compared with the addresses.
+    // Only a name needs a request. Ids and CIDR ranges are matched locally.
     let is_name = |text: &&str| text.parse::<u64>().is_err() && !text.contains('/');
     let Some(name) = wanted.filter(is_name) else {
         return Ok(None);
@@ -132,7 +132,8 @@ async fn named_network(rest: &Rest<'_>) -> Result<Option<Network>, ResolveError>
     let mut networks = found.networks.into_iter();
     match networks.find(|network| network.name == name) {
         Some(network) => Ok(Some(network)),
-        // The network may be created later. Returning an empty list would hide a misspelt name.
+        // Return a retryable error, because the network may be created later. An empty result would
+        // hide a misspelt name.
         None => Err(rest
             .error(Kind::Answer, NETWORKS)
             .with("network", name)

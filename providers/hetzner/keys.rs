@@ -1,4 +1,4 @@
-//! The keys of `provider=hetzner`, and the settings that they form.
+//! The query keys of `provider=hetzner`, and the settings parsed from them.
 //!
 //! This module does no I/O.
 
@@ -7,7 +7,7 @@ use crate::{Key, Query, QueryError};
 
 use super::NAME;
 
-/// The provider's own keys, sorted.
+/// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::secret("api_token", "token of the project; default: `HCLOUD_TOKEN`")
         .variable("HCLOUD_TOKEN"),
@@ -57,7 +57,7 @@ pub(super) fn is_robot(query: &Query) -> bool {
     query.value("role") == Some("robot")
 }
 
-/// Refuses keys that belong to the other `role`, because they would have no effect.
+/// Rejects keys that belong to the other `role`, because they would have no effect.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let of_cloud = [
         "api_token",
@@ -75,7 +75,8 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     if let Some(key) = others.iter().find(|key| query.value(key).is_some()) {
         return Err(query.refusal(key, role));
     }
-    // Dedicated servers have no labels, so only a name excludes the account's other machines.
+    // Require `name`: dedicated servers have no labels, so the query would otherwise match every
+    // server of the account.
     if is_robot(query) && query.value("name").is_none() {
         return Err(QueryError::MissingKey {
             provider: NAME,
@@ -85,7 +86,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     Ok(())
 }
 
-/// The requirements for a server that the API does not filter by.
+/// Filters that are applied locally and not by the API.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Wanted<'a> {
     location: Option<&'a str>,
@@ -102,7 +103,7 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// Why a server with this name and location is left out; `None` if it is not.
+    /// Returns why a server with this name and location is excluded, or `None` if it matches.
     pub(super) fn refuses(self, name: &str, location: Option<&str>) -> Option<String> {
         if let Some(wanted) = self.location.filter(|wanted| location != Some(wanted)) {
             return Some(format!("is not in {wanted}"));
@@ -116,7 +117,7 @@ impl<'a> Wanted<'a> {
         (!is_named).then(|| "has another name".to_owned())
     }
 
-    /// Why a cloud server in this state is left out; `None` if it is not.
+    /// Returns why a cloud server in this state is excluded, or `None` if it matches.
     pub(super) fn refuses_state(self, status: &str) -> Option<String> {
         let is_wanted = self.status.split(',').any(|wanted| wanted.trim() == status);
         (!is_wanted).then(|| format!("is {status}"))

@@ -1,7 +1,7 @@
 //! Dedicated servers, from Hetzner's Robot web service.
 //!
-//! The structs are pure. The service returns one list without pages, labels and private addresses:
-//! operators configure the addresses of a vSwitch on the machines themselves.
+//! The service returns one unpaginated list. It has no labels, and no private addresses either,
+//! because operators configure the addresses of a vSwitch on the machines themselves.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,8 +15,8 @@ const ENDPOINT: &str = "https://robot-ws.your-server.de";
 
 const OPERATION: &str = "list dedicated servers";
 
-/// The service allows 200 requests an hour, and blocks an address for ten minutes after three
-/// failed logins, which may come from three agents.
+/// Minimum intervals between lookups. The service allows 200 requests an hour, and blocks an IP
+/// address for ten minutes after three failed logins, even if they come from different agents.
 pub(super) const PACE: Pace = Pace {
     interval: Duration::from_mins(1),
     refused: Duration::from_mins(15),
@@ -62,7 +62,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let rest = rest.with_basic(&user, &password).with_judge(judge);
     let call = rest.get(OPERATION, "server");
     let reply = call.exchange().await?;
-    // The service answers like this if the account has no server.
+    // An account without servers gets this error and not an empty list.
     if reply.status == 404 && code(&reply).as_deref() == Some("SERVER_NOT_FOUND") {
         return Ok(());
     }
@@ -74,7 +74,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     Ok(())
 }
 
-/// The service uses the status for denied access when it throttles.
+/// Classifies a response. The service reports throttling with status 403, so check the error code.
 fn judge(reply: &Reply) -> Option<Kind> {
     match code(reply).as_deref() {
         Some("RATE_LIMIT_EXCEEDED") => Some(Kind::Throttled),

@@ -3,8 +3,8 @@
 //! Format: <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026: an array of
 //! `{"targets": ["host:port"], "labels": {"name": "value"}}`. Plain JSON is an array of strings, or
 //! of objects with `address` and optionally `port`, `id`, `name`, `zone` and `tags`. An empty array
-//! is an empty answer; anything else is an error. Secrets belong in headers: logs show the URL,
-//! except for the values in its query string.
+//! is a valid empty result; any other format is an error. Secrets belong in headers: logs show the
+//! URL, except for the values in its query string.
 
 #[cfg(test)]
 mod tests;
@@ -30,7 +30,7 @@ const ABOUT: About = About {
 const KEYS: &[Key] =
     &[Key::filled("url", "address of the list, without secrets").checked(check_list_url)];
 
-/// The name of the call in errors and explanations.
+/// The operation name shown in errors and diagnostic output.
 const OPERATION: &str = "get the list";
 
 /// The provider `http`.

@@ -1,8 +1,9 @@
 //! Instances of IBM Cloud VPC with a tag, or of an instance group.
 //!
-//! VPC API, version 2025-08-26, with one host for each region. An API key, or the trusted profile of
-//! the instance, is exchanged for a token. Pages: 100 entries, by link. Instances do not list their
-//! tags; the Global Search API v3 does. Address: the private IPv4 of the primary interface.
+//! VPC API, version 2025-08-26, with one host for each region. An API key, or the trusted profile
+//! of the instance, is exchanged for a token. Pagination: 100 entries per page, by link. Instances
+//! do not list their tags; the Global Search API v3 does. Address: the private IPv4 of the primary
+//! interface.
 
 mod reply;
 #[cfg(test)]
@@ -115,7 +116,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// A token for the API key, or else for this machine.
+/// Exchanges the API key for a token. Without a key, uses this instance's trusted profile.
 async fn token(iam: &Rest<'_>) -> Result<Secret, ResolveError> {
     let lookup = iam.lookup();
     if lookup.secret("api_key").await?.is_none()
@@ -151,7 +152,7 @@ async fn list<T: DeserializeOwned>(
     call.all(reply::Page::split).await
 }
 
-/// The ids of the instances in the query's group; `None` if it asks for no group.
+/// The ids of the instances in the query's group; `None` if `group_of` is not set.
 async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

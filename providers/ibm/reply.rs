@@ -1,4 +1,4 @@
-//! The format of lists, search results and tokens.
+//! Response types for lists, search results and tokens.
 //!
 //! This module does no I/O.
 
@@ -90,7 +90,8 @@ impl Item {
 }
 
 impl Machine {
-    /// The instance, marked as left out if it is not among the tagged ones or not running.
+    /// Converts to an [`Instance`], marked as excluded if it is not among the tagged ones or not
+    /// running.
     pub(super) fn instance(self, tagged: Option<&[String]>) -> Instance {
         let dropped = if tagged.is_some_and(|all| !all.contains(&self.crn)) {
             Some("has not the tag".to_owned())

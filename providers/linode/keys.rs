@@ -5,7 +5,7 @@
 use crate::keys::check_words;
 use crate::{AddressKind, Key, Query};
 
-/// The provider's own keys, sorted.
+/// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "address_type",
@@ -60,7 +60,7 @@ pub(super) fn wants_private(query: &Query) -> bool {
     addr.is_none_or(|kinds| !kinds.starts_with("public"))
 }
 
-/// Why a Linode in this state is left out; `None` if it is not.
+/// Returns why a Linode in this state is excluded, or `None` if it matches.
 pub(super) fn refuses(query: &Query, status: &str) -> Option<String> {
     let list = query.value("status").unwrap_or("running");
     let is_wanted = list.split(',').any(|wanted| wanted.trim() == status);

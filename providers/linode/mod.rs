@@ -1,11 +1,11 @@
 //! Linodes with a tag.
 //!
 //! API v4, <https://techdocs.akamai.com/linode-api/reference/get-linode-instances>, and the
-//! vendor's client linodego, both read 2026. Authentication: a token. Pages: 500 Linodes, by
-//! number. Rate limits: status 429 with `Retry-After`. The API filters by tag and region, which are
-//! sent in a header. A Linode has public IPv4 and IPv6 addresses, and optionally a private IPv4
-//! address that can be reached within its region. Addresses in a VPC are in another list, which is
-//! read only if it is needed.
+//! vendor's client linodego, both read 2026. Authentication: a token. Pagination: 500 Linodes per
+//! page, by number. Rate limits: status 429 with `Retry-After`. The API filters by tag and region,
+//! which are sent in a header. A Linode has public IPv4 and IPv6 addresses, and optionally a
+//! private IPv4 address that can be reached within its region. Addresses in a VPC are in another
+//! list, which is read only if it is needed.
 
 mod keys;
 mod reply;
@@ -34,7 +34,7 @@ const LINODES: &str = "list Linodes";
 
 const VPC: &str = "list addresses in VPCs";
 
-/// Entries on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
 
 /// The provider `linode`.
@@ -83,7 +83,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let call = rest.get(VPC, "v4/vpcs/ips");
         match all::<reply::VpcAddress>(&rest, VPC, call).await {
             Ok(addresses) => reply::add_vpc(lookup.query, &mut found, &addresses),
-            // The Linodes are known, and some of them may have another address.
+            // Return a partial result: some Linodes may have a usable address outside a VPC.
             Err(error) if error.kind() == Kind::Denied => seen.gap("addresses in VPCs", error),
             Err(error) => return Err(error),
         }

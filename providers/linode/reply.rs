@@ -1,4 +1,4 @@
-//! The format of the lists, and their conversion to instances.
+//! Response types for the lists, and their conversion to instances.
 //!
 //! This module does no I/O.
 
@@ -41,7 +41,8 @@ pub(super) struct VpcAddress {
     subnet_id: Option<u64>,
 }
 
-/// The filter for the API, as JSON in a header, which may contain only ASCII.
+/// Builds the JSON for the `X-Filter` header. Non-ASCII characters are escaped, because a header
+/// cannot contain them.
 pub(super) fn filter(query: &Query) -> String {
     let mut filter = serde_json::Map::new();
     for (key, field) in [("region", "region"), ("tag_name", "tags")] {
@@ -64,7 +65,7 @@ pub(super) fn filter(query: &Query) -> String {
 }
 
 impl Linode {
-    /// The Linode as an instance, marked as left out if it does not match.
+    /// Converts to an [`Instance`], marked as excluded if it does not match.
     pub(super) fn instance(self, query: &Query) -> Instance {
         let dropped = keys::refuses(query, &self.status);
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());
@@ -89,7 +90,7 @@ impl Linode {
 }
 
 /// Adds the VPC addresses to their Linodes. They are used if the query wants them, or if there is
-/// no other private address; otherwise only with `network`.
+/// no other private address; otherwise only if `network=` selects them.
 pub(super) fn add_vpc(query: &Query, linodes: &mut [Instance], addresses: &[VpcAddress]) {
     let is_private = |address: &Address| address.kind == Some(AddressKind::PrivateV4);
     for linode in linodes {

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::{Cloud, Metadata};
 use crate::{Kind, ResolveError, Rest, Secret};
 
-/// An access key. A temporary one has a token.
+/// An access key. Temporary keys also have a session token.
 #[derive(Debug, Clone)]
 pub(crate) struct KeyPair {
     pub(crate) id: String,
@@ -21,7 +21,8 @@ pub(crate) struct Account {
     pub(crate) pair: KeyPair,
 }
 
-/// The temporary access key of a machine's role, as Alibaba and Tencent write it.
+/// The temporary access key of a machine's role, as returned by Alibaba's and Tencent's metadata
+/// services.
 #[derive(Deserialize)]
 struct Role {
     #[serde(alias = "AccessKeyId", alias = "TmpSecretId")]

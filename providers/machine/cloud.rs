@@ -1,6 +1,6 @@
 //! The clouds that can be recognised.
 
-/// A cloud, or a system that runs machines.
+/// A cloud, container orchestrator or virtualisation platform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cloud {
     Kubernetes,
@@ -25,8 +25,8 @@ pub(crate) enum Cloud {
     Proxmox,
 }
 
-/// Each cloud with its word in `cloud=` and its readable name. The word is the provider's name if
-/// there is a provider.
+/// Each cloud with its `cloud=` value and its display name. The value is also the name of the
+/// cloud's provider, if it has one.
 const NAMES: [(Cloud, &str, &str); 19] = [
     (Cloud::Kubernetes, "k8s", "Kubernetes"),
     (Cloud::Ecs, "ecs", "Amazon ECS"),
@@ -50,7 +50,7 @@ const NAMES: [(Cloud, &str, &str); 19] = [
 ];
 
 impl Cloud {
-    /// The cloud for a word in `cloud=`.
+    /// Parses the value of `cloud=`.
     pub(crate) fn from_word(word: &str) -> Option<Self> {
         let mut all = NAMES.into_iter();
         all.find(|(_, known, _)| *known == word)

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 
 use crate::Io;
 
-/// The folder in which Linux shows the firmware strings.
+/// The directory in which Linux shows the firmware strings.
 const DMI: &str = "/sys/class/dmi/id/";
 
 /// The firmware strings that are read. Only root can read the serial numbers and `product_uuid`.
@@ -36,15 +36,16 @@ pub(super) const FILES: [&str; 4] = [
 pub(super) const VARIABLES: [&str; 2] =
     ["ECS_CONTAINER_METADATA_URI_V4", "KUBERNETES_SERVICE_HOST"];
 
-/// The largest file in bytes. Chosen: a kernel's command line has at most 4 KiB.
+/// Maximum size of a file that is read. A kernel command line is at most 4 KiB.
 const BYTES_MAX: usize = 4 << 10;
 
-/// The facts that exist, by name: those of [`STRINGS`], [`FILES`] and [`VARIABLES`].
+/// The values found on this machine, keyed by their entry in [`STRINGS`], [`FILES`] or
+/// [`VARIABLES`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Facts(BTreeMap<&'static str, String>);
 
 impl Facts {
-    /// Reads the facts. What cannot be read is absent.
+    /// Reads the firmware strings, files and variables, skipping any that cannot be read.
     pub(crate) async fn read(io: &Io) -> Self {
         let file = async |name: &'static str, path: String| {
             let found = io.files().read(Path::new(&path), BYTES_MAX).await.ok()?;
@@ -66,7 +67,7 @@ impl Facts {
         Self(facts.iter().map(owned).collect())
     }
 
-    /// The text of a fact; `None` if it is absent.
+    /// The value of a firmware string, file or variable; `None` if it is absent.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }

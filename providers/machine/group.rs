@@ -4,11 +4,11 @@
 
 use crate::{Instance, Kind, Query, QueryError, ResolveError, Rest};
 
-/// The name of the key.
+/// The query key whose value is a machine id. It selects all machines in that machine's group.
 pub(crate) const KEY: &str = "group_of";
 
-/// Requires the keys of a tag, unless the query has only a group. Without either, a lookup would
-/// find all machines of an account.
+/// Checks that the query has either all the keys in `tag`, or `group_of` and none of them. Without
+/// a tag or a group, a lookup would match every machine of the account.
 pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryError> {
     if query.value(KEY).is_some() && !tag.iter().any(|key| query.has(key)) {
         return Ok(());
@@ -23,8 +23,8 @@ pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryErro
     }
 }
 
-/// The error for a machine that is in no group of this kind. The lookup is retried, because a new
-/// machine may be listed late.
+/// The error for a machine that belongs to no group. `kind` is the vendor's term for a group. The
+/// lookup is retried, because a new machine may take a while to be listed.
 pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
     let cause = format!(
         "{id} is in no {kind}; tag the machines and ask for the tag, as in `provider=auto tag_key=role tag_value=server`"
@@ -33,7 +33,7 @@ pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
         .with("cause", &cause)
 }
 
-/// Leaves out an instance that is not among these members, if a group was asked for.
+/// Marks the instance as excluded unless it is in `members`. `None` means no group filter.
 pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance {
     let has = |all: &[String]| instance.id.as_ref().is_some_and(|id| all.contains(id));
     if members.is_none_or(has) {
@@ -43,8 +43,8 @@ pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance
     }
 }
 
-/// The members of the query's group, from a list of all machines with the group of each; `None` if
-/// the query asks for no group.
+/// Returns the ids of all machines in the same group as the `group_of` machine; `None` if that key
+/// is not set. `machines` yields each machine's id and group id.
 pub(crate) fn members<'a>(
     rest: &Rest<'_>,
     kind: &str,
@@ -62,7 +62,7 @@ pub(crate) fn members<'a>(
     Ok(Some(members.map(|(id, _)| id.to_owned()).collect()))
 }
 
-/// Leaves out an instance that lacks the query's `tag_key` with its `tag_value`.
+/// Marks the instance as excluded if it lacks the tag given by `tag_key` and `tag_value`.
 pub(crate) fn tagged(query: &Query, instance: Instance) -> Instance {
     let value = query.value("tag_value").unwrap_or_default();
     let has = |key| instance.tags.get(key).is_some_and(|found| found == value);

@@ -1,8 +1,9 @@
 //! The metadata service of the cloud that was recognised.
 //!
-//! Requests do not use a proxy, because only the machine itself can reach the service. If a
-//! vendor's service needs a token, or identifies itself by a header, both are required. Addresses,
-//! headers and tokens are those of the vendors' own clients, read 2026.
+//! Requests do not use a proxy, because only the machine itself can reach the service. A session
+//! token is always used where the service has one, and a response header that identifies the
+//! service is verified. Addresses, headers and tokens are those of the vendors' own clients, read
+//! 2026.
 
 use std::time::Duration;
 
@@ -17,12 +18,12 @@ use crate::{Kind, ResolveError, Rest, Secret};
 
 const ASK: &str = "ask the machine's metadata service";
 
-/// The longest text that is accepted as an id or name. Chosen: Azure and Oracle have ids of 200
-/// characters.
+/// Maximum length of an id or name. Azure and Oracle ids reach 200 characters.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// Time limit for one request with its retries. The service answers within milliseconds, or never
-/// if a container is too many hops away. Chosen: the agent asks again soon.
+/// Timeout for one request, including retries. It is short because the service responds within
+/// milliseconds or not at all (from a container beyond the hop limit), and the agent soon repeats
+/// the lookup.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Requested lifetime of a token in seconds, longer than any lookup.
@@ -40,14 +41,14 @@ struct Issued {
     access_token: String,
 }
 
-/// What a metadata service requires.
+/// How requests to a metadata service are authenticated.
 #[derive(Debug, Clone, Copy)]
 enum Pass {
     Nothing,
-    /// A header with a fixed value. It keeps out requests that are only relayed.
+    /// A header with a fixed value, which guards against server-side request forgery.
     Header(&'static str, &'static str),
-    /// A token: the path to request it, the header with its lifetime, and the header in which it is
-    /// sent.
+    /// A session token. The fields are the path that issues it, the header that sets its lifetime,
+    /// and the header that carries it in later requests.
     Token(&'static str, &'static str, &'static str),
 }
 
@@ -94,7 +95,7 @@ pub(crate) struct Metadata<'a> {
 }
 
 impl<'a> Metadata<'a> {
-    /// Opens the service of this cloud. The machine must be in it.
+    /// Creates a client, and fetches a session token if needed. This machine must be in `cloud`.
     pub(crate) async fn open(rest: &Rest<'a>, cloud: Cloud) -> Result<Self, ResolveError> {
         let (base, pass) = service(cloud);
         let rest = rest.at(base)?.direct();
@@ -166,13 +167,13 @@ impl<'a> Metadata<'a> {
         text.ok_or_else(|| self.wrong(&path, "another shape"))
     }
 
-    /// A document; `None` if the machine does not have it.
+    /// Fetches the raw value at `path`; `None` if it does not exist.
     pub(crate) async fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>, ResolveError> {
         let reply = self.ask(path).await?;
         Ok(reply.map(|reply| reply.body))
     }
 
-    /// A text; `None` if the machine does not have it.
+    /// Fetches a short single-line value, such as an id or name; `None` if it does not exist.
     pub(crate) async fn text(&self, path: &str) -> Result<Option<String>, ResolveError> {
         let Some(reply) = self.ask(path).await? else {
             return Ok(None);
@@ -186,17 +187,17 @@ impl<'a> Metadata<'a> {
         Err(self.wrong(path, "no id or name"))
     }
 
-    /// A text that every machine of this cloud has.
+    /// Like [`Self::text`], but a missing value is an error.
     pub(crate) async fn needed(&self, path: &str) -> Result<String, ResolveError> {
         let text = self.text(path).await?;
         text.ok_or_else(|| self.wrong(path, "nothing, where every machine has a text"))
     }
 
-    /// A JSON document.
+    /// Fetches and parses the JSON document at `path`.
     pub(crate) async fn json<T: DeserializeOwned>(&self, path: &str) -> Result<T, ResolveError> {
         let reply = self.ask(path).await?;
         let body = reply.map(|reply| reply.body).unwrap_or_default();
-        // The parser's error may quote the text, which may be a secret.
+        // Discard the parse error, because it could quote credentials.
         serde_json::from_slice(&body).map_err(|_shape| self.wrong(path, "another shape"))
     }
 
@@ -212,7 +213,7 @@ impl<'a> Metadata<'a> {
             call = call.header(name, value);
         }
         if self.cloud == Cloud::Linode {
-            // By default, the service answers with plain text.
+            // By default, the service responds with plain text.
             call = call.header("accept", "application/json");
         }
         let reply = call.exchange().await;

@@ -1,7 +1,7 @@
-//! This machine in its cloud: which cloud it is, and the cloud's metadata about the machine.
+//! Detects which cloud this machine is in, and reads the machine's metadata.
 //!
-//! The cloud is recognised by local facts only. Metadata are requested only from a cloud that was
-//! recognised, because in another network the same address may belong to anybody.
+//! Detection uses only local information. A metadata service is contacted only after its cloud has
+//! been detected, because on other networks its address could belong to anybody.
 
 mod account;
 mod cloud;
@@ -34,8 +34,9 @@ pub(crate) async fn inside<'a>(
     }
 }
 
-/// The region to search: the query's `key`, else that of this machine, else the key's variable.
-/// Many machines have another region in their environment, for the tools of their owner.
+/// Returns the region to search: the value of `key` in the query, else this machine's region, else
+/// the key's environment variable. The variable comes last because it is often set to a different
+/// region for other tools.
 pub(crate) async fn region(
     rest: &Rest<'_>,
     cloud: Cloud,
@@ -65,7 +66,7 @@ pub(crate) async fn region(
         searched(lookup, key, &named);
         named
     };
-    // The region becomes part of the host name to which the credentials are sent.
+    // Validate the region, because it becomes part of the host name that receives the credentials.
     if region
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || c == '-')
@@ -78,7 +79,8 @@ pub(crate) async fn region(
     }
 }
 
-/// Records a place that the query does not name, and where its name came from.
+/// Records which region, project or namespace was searched and where that value came from, so that
+/// an empty result can be explained. Does nothing if the query sets `key` itself.
 pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
     if lookup.query.value(key).is_some() {
         return;

@@ -1,31 +1,31 @@
-//! Recognises the cloud of a machine by its facts.
+//! Detects the cloud by matching rules against the machine's [`Facts`].
 //!
-//! This module does no I/O. The signs are those of cloud-init (`tools/ds-identify`), systemd
-//! (`hwdb.d/40-imds.hwdb`) and the vendors' own programs, all read 2026. Where the vendor's
-//! complete text is known, the whole text is compared: a "Google Search Appliance" is not in
-//! Google's cloud. A virtual machine within a cloud machine shows its own strings and so counts as
-//! being in no cloud. That is intended, because metadata that it can reach describe the outer
-//! machine.
+//! This module does no I/O. The rules come from cloud-init (`tools/ds-identify`), systemd
+//! (`hwdb.d/40-imds.hwdb`) and the vendors' own tools, all read 2026. Where the vendor's complete
+//! text is known, the whole text is compared: a "Google Search Appliance" is not in Google's cloud.
+//! A nested virtual machine has its own firmware strings and so counts as being in no cloud. That
+//! is intended, because metadata that it can reach describe the outer machine.
 
 use super::{Cloud, Facts};
 
-/// A sign of a cloud.
+/// A detection rule. The first field names an entry of [`Facts`]: a firmware string, a file or an
+/// environment variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sign {
-    /// The fact exists, with any text.
+    /// The entry exists, with any value.
     Present(&'static str),
-    /// The fact equals this text.
+    /// The entry equals the second field.
     Is(&'static str, &'static str),
-    /// The fact begins with this text.
+    /// The entry starts with the second field.
     Begins(&'static str, &'static str),
-    /// The fact contains this text.
+    /// The entry contains the second field.
     Has(&'static str, &'static str),
-    /// The fact contains this text as a word.
+    /// The entry contains the second field as a whitespace-separated word.
     Word(&'static str, &'static str),
 }
 
-/// The signs in order; the first match decides. Orchestrators come before the machines that they
-/// run on, and vendors before the software that they use.
+/// The detection rules; the first match wins. Orchestrators come before the machines that they run
+/// on, and vendors before the software that they use.
 pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Kubernetes, Sign::Present("KUBERNETES_SERVICE_HOST")),
     (Cloud::Ecs, Sign::Present("ECS_CONTAINER_METADATA_URI_V4")),
@@ -34,8 +34,8 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Aws, Sign::Is("sys_vendor", "Amazon EC2")),
     // Instance types based on Xen.
     (Cloud::Aws, Sign::Begins("/sys/hypervisor/uuid", "ec2")),
-    // The digits are ASCII for `MSFT AZURE VM`. The vendor `Microsoft Corporation` is no sign,
-    // because every Hyper-V machine has it.
+    // The digits are ASCII for `MSFT AZURE VM`. The vendor `Microsoft Corporation` does not
+    // identify Azure, because every Hyper-V machine has it.
     (
         Cloud::Azure,
         Sign::Is("chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77"),
@@ -103,14 +103,14 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     ),
     (Cloud::VSphere, Sign::Begins("product_name", "VMware")),
     (Cloud::VSphere, Sign::Begins("sys_vendor", "VMware")),
-    // This sign appears only with UEFI. With SeaBIOS the machine only shows `QEMU`.
+    // Proxmox can be detected only with UEFI. With SeaBIOS the firmware reports just `QEMU`.
     (
         Cloud::Proxmox,
         Sign::Is("bios_vendor", "Proxmox distribution of EDK II"),
     ),
 ];
 
-/// The cloud of the first matching sign, and the sign.
+/// Returns the detected cloud and the rule that matched.
 pub(crate) fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
     let mut signs = SIGNS.iter().copied();
     signs.find(|(_, sign)| sign.is_in(facts))
@@ -135,8 +135,8 @@ impl Sign {
         })
     }
 
-    /// The matched text, for display after the fact's name. The rest of the fact is not shown,
-    /// because a kernel's command line may have secrets.
+    /// The rule's pattern, quoted for display. The full value that it matched is not shown, because
+    /// a kernel command line may contain secrets.
     pub(crate) fn value(self) -> String {
         match self {
             Self::Present(_) => String::new(),
@@ -147,7 +147,7 @@ impl Sign {
         }
     }
 
-    /// The name of the fact.
+    /// The name of the firmware string, file or variable that the rule tests.
     pub(crate) const fn fact(self) -> &'static str {
         match self {
             Self::Present(fact)

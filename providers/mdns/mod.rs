@@ -45,14 +45,14 @@ const KEYS: &[Key] = &[
 
 const OPERATION: &str = "ask the link";
 
-/// The time between two queries, the shortest that is allowed (RFC 6762, section 5.2).
+/// Interval between queries, the minimum that RFC 6762, section 5.2 allows.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// How many rounds without new information end the lookup, once an instance has answered. Chosen: a
-/// responder may wait half a second before it answers.
+/// Once an instance has responded, the lookup ends after this many rounds without new records. This
+/// allows for responders that delay their response by half a second.
 const QUIET_ROUNDS: u32 = 2;
 
-/// The default time limit, as in go-discover.
+/// The default timeout, as in go-discover.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The provider `mdns`.
@@ -131,7 +131,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         quiet = if records.len() > before { 0 } else { quiet + 1 };
     }
     if records.is_empty() {
-        // Without an answer, it is unknown whether there are instances.
+        // Silence does not prove that there are no instances, so fail instead of returning none.
         let error = error(Kind::Answer).with("service", &text);
         return Err(error.with("reply", "nobody on this link answers for it"));
     }

@@ -13,12 +13,11 @@ use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use super::OPERATION;
 use crate::{Address, Instance};
 
-/// The class IN, with the bit that asks for an answer to the sending port only (RFC 6762, section
-/// 5.4).
+/// Class IN with the unicast-response bit set (RFC 6762, section 5.4).
 const CLASS: u16 = 0x8001;
 
-/// The most names in one query besides the service. Chosen: with names of 60 bytes, the query fits
-/// into one packet.
+/// Maximum number of questions per query, besides the one for the service. With 60-byte names, the
+/// query still fits into one packet.
 const QUESTIONS_MAX: usize = 16;
 
 /// Port and host of an instance.
@@ -34,7 +33,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Starts without records.
+    /// Creates an empty record set for `service`.
     pub(super) fn of(service: &Name) -> Self {
         Self {
             service: service.to_lowercase(),
@@ -93,7 +92,7 @@ impl Records {
         for record in all() {
             if let RData::PTR(instance) = &record.data
                 && record.name.to_lowercase() == self.service
-                // A record with a lifetime of zero means that the instance is leaving.
+                // A TTL of zero announces that the instance is leaving.
                 && record.ttl > 0
             {
                 self.instances.entry(instance.0.to_lowercase()).or_default();

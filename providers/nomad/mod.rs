@@ -2,7 +2,7 @@
 //!
 //! Nomad's HTTP API, <https://developer.hashicorp.com/nomad/api-docs/services>, read 2026: services
 //! with `provider = "nomad"`, by name, in one namespace. By default, the agent on this machine is
-//! asked. Its answer has the address and port that the job advertises.
+//! queried. Its response has the address and port that the job advertises.
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +38,7 @@ const KEYS: &[Key] = &[
     ),
 ];
 
-/// The agent on this machine, used if neither `endpoint` nor the variable names another one.
+/// The local Nomad agent, used if neither `endpoint` nor `NOMAD_ADDR` is set.
 const AGENT: &str = "http://127.0.0.1:4646";
 
 const OPERATION: &str = "read the service";

@@ -1,5 +1,5 @@
-//! Credentials, region and compartment: from the configuration file of Oracle's own programs, or
-//! else from the instance.
+//! Credentials, region and compartment: from the configuration file of Oracle's own tools, or else
+//! from the instance.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::{FileError, Kind, Lookup, ResolveError, Rest, decode_text};
 
 const LOG_IN: &str = "find the credentials";
 
-/// The largest file. Chosen: a profile has half a kilobyte.
+/// Maximum size of a configuration or key file. A profile is about 500 bytes.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// The domain of Oracle's public clouds. Others have their own.
+/// The domain of Oracle's commercial realm. Other realms have their own domains.
 const DOMAIN: &str = "oraclecloud.com";
 
 /// The metadata of an instance.
@@ -34,7 +34,7 @@ struct Realm {
     realm_domain_component: Option<String>,
 }
 
-/// Opens the API of the region with signed requests. Also returns the compartment to search.
+/// Creates a signing client for the region's API. Also returns the compartment to search.
 pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), ResolveError> {
     let rest = Rest::open(lookup, &format!("https://iaas.{DOMAIN}")).await?;
     let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
@@ -91,8 +91,8 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
     Ok((rest.signed_by(signer), compartment))
 }
 
-/// The chosen section of the file; `None` if no file is configured and the default one does not
-/// exist.
+/// Reads the selected profile from the configuration file; `None` if no file is configured and the
+/// default one does not exist.
 async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>, ResolveError> {
     let given = lookup.value("config_file");
     let path = at_home(lookup, given.as_deref().unwrap_or("~/.oci/config"));
@@ -103,7 +103,7 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
         .read(Path::new(&path), FILE_BYTES_MAX)
         .await
     {
-        // A service often has the home directory of another user.
+        // Ignore an unreadable default file: services often run with another user's `HOME`.
         Err(FileError::Absent { .. } | FileError::Failed { .. }) if given.is_none() => {
             return Ok(None);
         }
@@ -141,7 +141,7 @@ fn section(text: &str, wanted: &str) -> Option<BTreeMap<String, String>> {
     Some(all)
 }
 
-/// The private key of a user.
+/// Creates a signer from the user's private key that the profile names.
 async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<Rsa, ResolveError> {
     let failed = |cause| ResolveError::new(Kind::Credentials, NAME, LOG_IN).with("cause", cause);
     let value = |key| profile.get(key).filter(|value| !value.is_empty());

@@ -3,9 +3,9 @@
 //! Core Services API 20160918,
 //! <https://docs.oracle.com/en-us/iaas/api/#/en/iaas/20160918/Instance/ListInstances>, read 2026.
 //! Requests are signed with an RSA key: a user's key, from the configuration file of Oracle's
-//! programs, or the instance's own key. The list of instances has no addresses: another list has
-//! the network cards of each instance, and each card takes one call. Pages: 100 entries, by a
-//! header.
+//! tools, or the instance's own key. The list of instances has no addresses: another list has the
+//! network interfaces of each instance, and each interface takes one call. Pagination: 100 entries
+//! per page, by a header.
 
 mod login;
 mod principal;
@@ -62,7 +62,7 @@ const ATTACHMENTS: &str = "ListVnicAttachments";
 
 const CARD: &str = "GetVnic";
 
-/// The most simultaneous calls. Chosen: the API allows 20 per second for some lists.
+/// Maximum number of concurrent requests. Some list operations allow only 20 per second.
 const TOGETHER: usize = 8;
 
 /// The provider `oci`.
@@ -145,8 +145,8 @@ async fn all<T: DeserializeOwned>(
     }
 }
 
-/// An instance with the addresses of its network cards. For an instance that does not match, there
-/// are no calls.
+/// Fetches the addresses of an instance's network interfaces, unless the instance is excluded.
+/// Returns its id with the result.
 async fn addressed(
     rest: &Rest<'_>,
     mut instance: Instance,

@@ -1,4 +1,4 @@
-//! The instance's own identity: its certificate is exchanged for a token.
+//! Instance principal authentication: exchanges the instance's certificate for a token.
 //!
 //! This follows Oracle's client for Go (`common/auth/federation_client.go`, read 2026) with one
 //! difference: that client creates a new key for each session, and here the certificate's own key
@@ -21,7 +21,7 @@ const LOG_IN: &str = "log in as the instance";
 /// The text before the tenancy's id in the subject of the certificate.
 const TENANT: &[u8] = b"opc-tenant:";
 
-/// The type of an RSA key, as DER has it in a `SubjectPublicKeyInfo` (RFC 8017, appendix A.1).
+/// The DER-encoded RSA algorithm identifier of a `SubjectPublicKeyInfo` (RFC 8017, appendix A.1).
 const RSA: &[u8] = &[
     0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01, 0x05, 0x00,
 ];
@@ -70,7 +70,8 @@ fn inner(pem: &[u8]) -> String {
     lines.map(str::trim).collect()
 }
 
-/// The tenancy's id in a certificate. The byte before the text is its length.
+/// Extracts the tenancy id from a DER certificate. The byte before [`TENANT`] holds the length of
+/// that prefix plus the id.
 fn tenancy(certificate: &[u8]) -> Option<String> {
     let mut windows = certificate.windows(TENANT.len());
     let at = windows.position(|window| window == TENANT)?;
@@ -91,7 +92,7 @@ fn fingerprint(certificate: &[u8]) -> String {
 fn public_key(rsa: &[u8]) -> Vec<u8> {
     const SEQUENCE: u8 = 0x30;
     const BITS: u8 = 0x03;
-    // The first byte says that no bits of the last byte are unused.
+    // A DER bit string starts with the number of unused bits in its last byte, here zero.
     let bits = der(BITS, &[&[0], rsa].concat());
     der(SEQUENCE, &[RSA, &bits].concat())
 }

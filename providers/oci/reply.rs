@@ -1,4 +1,4 @@
-//! The format of instances, their network cards, and errors.
+//! Response types for instances, their network interfaces, and errors.
 //!
 //! This module does no I/O.
 
@@ -26,17 +26,17 @@ pub(super) struct Machine {
     defined_tags: Option<BTreeMap<String, Namespace>>,
 }
 
-/// The connection between a network card and its instance.
+/// The connection between a network interface and its instance.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Attachment {
     instance_id: String,
     lifecycle_state: String,
-    /// Null while it is being attached.
+    /// `None` while the interface is being attached.
     vnic_id: Option<String>,
 }
 
-/// A virtual network card.
+/// A virtual network interface.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Card {
@@ -52,7 +52,7 @@ struct Failure {
     code: String,
 }
 
-/// The kind of error in a reply. The API also answers "not found" if a permission is missing.
+/// Classifies a response. The API also responds with "not found" if a permission is missing.
 pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let failure = serde_json::from_slice::<Failure>(&reply.body);
@@ -61,8 +61,8 @@ pub(super) fn judge(reply: &Reply) -> Option<Kind> {
 }
 
 impl Machine {
-    /// The instance without its addresses, marked as left out if it is not running or lacks the
-    /// tag. An empty tag value matches any value.
+    /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running or
+    /// lacks the tag. An empty tag value matches any value.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let mut tags = self.freeform_tags.unwrap_or_default();
         for (space, pairs) in self.defined_tags.into_iter().flatten() {
@@ -96,7 +96,7 @@ impl Machine {
 }
 
 impl Attachment {
-    /// The id of the network card, if it belongs to this instance.
+    /// The id of the network interface, if it belongs to this instance.
     pub(super) fn of(&self, instance: &str) -> Option<&str> {
         let is_there = self.instance_id == instance && self.lifecycle_state == "ATTACHED";
         self.vnic_id.as_deref().filter(|_id| is_there)
@@ -104,7 +104,8 @@ impl Attachment {
 }
 
 impl Card {
-    /// The addresses of the network card. Those of a secondary card are used only with `network`.
+    /// The addresses of the network interface. Those of a secondary interface are used only if
+    /// `network=` selects them.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let private = self.private_ip.map(Address::private);
         let public = self.public_ip.map(Address::public);

@@ -84,8 +84,8 @@ impl Signer for Rsa {
 }
 
 impl Rsa {
-    /// The signature of a text. It is empty, and Oracle refuses the request, if the system has no
-    /// randomness.
+    /// Returns the Base64 signature of `text`. If the system's random number generator fails,
+    /// returns an empty string, and Oracle rejects the request.
     fn signature(&self, text: &str) -> String {
         let mut bytes = vec![0; self.key.public().modulus_len()];
         let padding = &signature::RSA_PKCS1_SHA256;

@@ -1,13 +1,13 @@
 //! The keys of `provider=os`.
 //!
-//! This module does no I/O. The variables are those of `OpenStack`'s own programs, as in the file
+//! This module does no I/O. The variables are those of `OpenStack`'s own tools, as in the file
 //! `openrc` that clouds offer for download.
 
 use crate::machine::group;
 use crate::options::check_url;
 use crate::{Key, Query, QueryError};
 
-/// The provider's own keys, sorted.
+/// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "application_credential_id",

@@ -41,7 +41,7 @@ struct Own {
     project_id: String,
 }
 
-/// The compute service, with a token.
+/// Logs in, and returns an authenticated client for the compute service.
 pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     let given = lookup
         .value("auth_url")
@@ -82,7 +82,8 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
     Ok(rest.at(&url)?.with_header("x-auth-token", &token))
 }
 
-/// The credentials as the identity service expects them, and the secret in them.
+/// Builds the `identity` object of a login request. Also returns its secret, to be masked in
+/// errors.
 async fn identity(rest: &Rest<'_>) -> Result<(Value, Secret), ResolveError> {
     let lookup = rest.lookup();
     if let Some(id) = lookup.value("application_credential_id") {

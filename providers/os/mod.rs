@@ -2,10 +2,10 @@
 //!
 //! Identity API v3, <https://docs.openstack.org/api-ref/identity/v3/>, and Compute API v2.1,
 //! <https://docs.openstack.org/api-ref/compute/>, both read 2026. A password, a token or an
-//! application credential is exchanged for a token and the list of services. Pages: 1,000 servers,
-//! by the last server's id. The API cannot filter by metadata, so every server of the project is
-//! read. go-discover calls a metadata entry a tag. The URL of the identity service must be
-//! configured, because the machine's metadata do not contain it.
+//! application credential is exchanged for a token and the list of services. Pagination: 1,000
+//! servers per page, by the last server's id. The API cannot filter by metadata, so every server of
+//! the project is read. go-discover calls a metadata entry a tag. The URL of the identity service
+//! must be configured, because the machine's metadata do not contain it.
 
 mod keys;
 mod login;
@@ -32,7 +32,7 @@ const ABOUT: About = About {
 
 const OPERATION: &str = "list servers";
 
-/// Servers on a page. A cloud may return fewer, with a link to the next page.
+/// Requested page size. A cloud may return fewer servers, with a link to the next page.
 const PAGE: &str = "1000";
 
 /// The provider `os`.
@@ -57,7 +57,8 @@ impl Provider for OpenStack {
     }
 
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        // Fixed addresses are public in some clouds, such as those of OVH's `Ext-Net`.
+        // Fall back to public addresses: on some networks, such as OVH's `Ext-Net`, a server's
+        // fixed address is public.
         &[
             AddressKind::PrivateV4,
             AddressKind::PrivateV6,
@@ -91,7 +92,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let first = rest.get(OPERATION, "servers/detail").query("limit", PAGE);
     let mut page: reply::Page = first.json().await?;
     loop {
-        // Use only the id from the link: the link may name a scheme or host that cannot be reached.
+        // Paginate by the last server's id, because the next-page link may have an unreachable
+        // scheme or host.
         let next = page.next();
         let found = page.servers.into_iter();
         seen.instances
@@ -102,7 +104,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
 }
 
-/// The members of the query's server group; `None` if it asks for no group.
+/// The members of the query's server group; `None` if `group_of` is not set.
 async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

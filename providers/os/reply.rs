@@ -1,4 +1,4 @@
-//! The format of a page of servers.
+//! Response types for a page of servers.
 //!
 //! This module does no I/O.
 
@@ -63,7 +63,7 @@ impl Page {
 }
 
 impl Server {
-    /// The server as an instance, marked as left out if it is not running or lacks the metadata
+    /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the metadata
     /// entry.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.metadata.unwrap_or_default();

@@ -48,7 +48,7 @@ const ADDRESSES: &str = "list addresses of a guest";
 /// The port of the API.
 const PORT: u16 = 8006;
 
-/// The most simultaneous calls. Chosen: a node handles three by default, and queues the others.
+/// Maximum number of concurrent requests. By default a node handles three and queues the rest.
 const TOGETHER: usize = 8;
 
 /// The provider `proxmox`.
@@ -127,7 +127,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// A guest with its addresses. For a guest that does not match, there is no call.
+/// Fetches a guest's addresses, unless the guest is excluded. Returns its id with the result.
 async fn addressed(
     rest: &Rest<'_>,
     guest: reply::Guest,

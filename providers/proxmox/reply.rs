@@ -1,4 +1,4 @@
-//! The format of guests and their network interfaces.
+//! Response types for guests and their network interfaces.
 //!
 //! This module does no I/O.
 
@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::GUESTS;
 use crate::{Address, Instance, Kind, Reply, escape, judge_status};
 
-/// The envelope around every reply of the API.
+/// The envelope around every response of the API.
 #[derive(Debug, Deserialize)]
 pub(super) struct Data<T> {
     pub(super) data: T,
@@ -55,8 +55,8 @@ const INNER: &[&str] = &[
     "br-", "cali", "cilium", "cni", "docker", "flannel", "veth", "virbr",
 ];
 
-/// The kind of error in a reply about a guest. If the guest agent does not run, the status is 500,
-/// and repeating the call does not help.
+/// Classifies the response to a request for a guest's addresses. Status 500 means that the guest
+/// agent is not running. It is not treated as an error, because a retry would not help.
 pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
     match reply.status {
         500 => None,
@@ -81,7 +81,8 @@ impl Guest {
         format!("api2/json/nodes/{node}/{kind}/{number}/{below}")
     }
 
-    /// The guest without its addresses, marked as left out if it is not running or lacks the tag.
+    /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running or
+    /// lacks the tag.
     pub(super) fn instance(self, tag: &str) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let tags = tags.split([';', ',', ' ']).filter(|tag| !tag.is_empty());

@@ -1,4 +1,4 @@
-//! Repeats a call as long as that can help.
+//! Retries an API call after transient failures, with exponential backoff and jitter.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,38 +11,41 @@ use super::verdict::{is_transient, pause};
 use crate::io::{HttpError, Reply, Request};
 use crate::{Kind, ResolveError};
 
-/// The most attempts of one call. Two throttled replies, a 5xx and a reset connection need five.
+/// Maximum number of attempts per call. It allows for two throttled responses, a 5xx and a
+/// connection reset in a row, which take five attempts.
 const ATTEMPTS_MAX: u32 = 6;
 
-/// The first pause is between half of this and all of it. It doubles with each attempt.
+/// Initial backoff, doubled with each attempt. The actual delay is a random 50 to 100 % of it.
 const PAUSE_FIRST: Duration = Duration::from_millis(250);
 
-/// The longest pause that this crate chooses itself, because the time limit of a lookup is short.
+/// Cap on the exponential backoff. It is low because the lookup timeout is short. A delay that the
+/// API requests may be longer.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// After the pause that a throttling API asks for, each caller waits for an extra random time, at
-/// first up to this limit. The limit doubles with each attempt. Chosen: if 200 agents start at once
-/// and the API allows 20 calls per second, 160 of them are throttled, and if they came back faster
-/// than 20 per second they would be throttled again. In 20,000 simulated starts, the share of
-/// agents that needed a fifth call was 1.7 % with 6 s, 0.3 % with 7 s, and zero with 8 s or more.
-/// The rest is reserve for slow machines.
+/// Initial upper bound of the random delay that is added after a throttled response, on top of the
+/// delay that the API requests. The bound doubles with each attempt.
+///
+/// If 200 agents start at once and the API allows 20 calls per second, 160 of them are throttled,
+/// and they are throttled again if they retry faster than 20 per second. In 20,000 simulated
+/// starts, the share of agents that needed a fifth call was 1.7 % with 6 s, 0.3 % with 7 s, and
+/// zero with 8 s or more. The extra 2 s are a margin for slow machines.
 const SPREAD_FIRST: Duration = Duration::from_secs(10);
 
-/// One attempt gets the time limit divided by this number, so that an attempt that hangs can be
-/// repeated.
+/// The timeout of one attempt is the lookup timeout divided by this number, which leaves time to
+/// retry an attempt that hangs.
 const TRIES_IN_DEADLINE: u32 = 3;
 
-/// The most redirects in one call.
+/// Maximum number of redirects followed in one attempt.
 const REDIRECTS_MAX: usize = 3;
 
-/// The result of an attempt that may be repeated.
+/// A failed attempt that may be retried.
 struct Setback {
     error: ResolveError,
-    /// The pause that the API asked for.
+    /// The retry delay that the API requested, if any.
     pause: Option<Duration>,
 }
 
-/// Repeats the call until there is a reply that another attempt would not change.
+/// Sends the call, and retries transient failures until the attempts or the time run out.
 pub(super) async fn until_settled(call: &Call<'_>) -> Result<Reply, ResolveError> {
     let clock = call.rest.lookup.io.clock();
     let mut attempt = 0;
@@ -62,8 +65,8 @@ pub(super) async fn until_settled(call: &Call<'_>) -> Result<Reply, ResolveError
 }
 
 impl Setback {
-    /// The pause before the next attempt, if `left` is the remaining time. It is never shorter than
-    /// the API asked for.
+    /// Returns the delay before the next attempt, which is never shorter than the API requested.
+    /// `left` is the time until the deadline, and `chance` is a random number from 0 to 1.
     fn pause(&self, attempt: u32, left: Duration, chance: f64) -> Duration {
         let chance = chance.clamp(0.0, 1.0);
         let own = doubled(PAUSE_FIRST, attempt).min(PAUSE_MAX);
@@ -110,8 +113,8 @@ async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, Setback> {
     }
 }
 
-/// Sends the request, and follows redirects to the same server for calls without a body. An error
-/// says whether another attempt may help.
+/// Sends the request, following same-origin redirects for GET and HEAD. The flag returned with an
+/// error is `true` if the request may be retried.
 async fn redirected(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
     let mut url = call.url.clone();
     for _redirect in 0..=REDIRECTS_MAX {
@@ -159,13 +162,14 @@ fn request(call: &Call<'_>, url: Url) -> Request {
     request
 }
 
-/// The error for a failed request, and whether another attempt may help.
+/// Converts a transport error, and returns whether the request may be retried.
 fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
     let (kind, may_help) = match error {
         HttpError::Connect { .. } | HttpError::Broken { .. } => (Kind::Unavailable, true),
         HttpError::Cut { .. } => (Kind::Answer, true),
         HttpError::TooLarge { .. } => (Kind::Answer, false),
-        // Files may be corrected while agents run, so this is not an error of the query.
+        // The TLS or proxy settings are unusable. This is not reported as an invalid query, because
+        // a certificate file can be fixed while the agent runs.
         HttpError::Route { .. } => (Kind::Unavailable, false),
         HttpError::Shut => (Kind::Internal, false),
     };

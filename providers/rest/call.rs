@@ -1,4 +1,4 @@
-//! One call of an API: its request, and the checks of its reply.
+//! A single API call: builds the request and validates the response.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -12,11 +12,11 @@ use super::{Rest, attempt};
 use crate::io::Reply;
 use crate::{Kind, ResolveError, decode_text, text};
 
-/// How far the clock may be from the API's before it is blamed for a refused signature. Vendors
-/// allow five minutes or more; Amazon's SDKs use four for the same purpose.
+/// Clock skew above which a rejected signed request is signed again with the server's time. Vendors
+/// tolerate five minutes or more; Amazon's SDKs also use a threshold of four.
 const SKEW_MAX: Duration = Duration::from_mins(4);
 
-/// A call that is being built.
+/// A request builder for one API call.
 #[derive(Clone)]
 pub struct Call<'r> {
     pub(super) rest: &'r Rest<'r>,
@@ -25,7 +25,7 @@ pub struct Call<'r> {
     pub(super) url: Url,
     pub(super) headers: HeaderMap,
     pub(super) body: Vec<u8>,
-    /// The time for the signature, if the machine's clock is wrong.
+    /// Overrides the signature's timestamp when the local clock is wrong.
     pub(super) signed_at: Option<SystemTime>,
 }
 
@@ -69,8 +69,8 @@ impl<'r> Call<'r> {
         self.query(name, value)
     }
 
-    /// Adds a header that is not secret; the name in lower case. A value that is not valid in a
-    /// header is left out.
+    /// Adds a non-secret header. `name` must be lowercase. The header is omitted if `value` is not
+    /// a valid header value.
     #[must_use]
     pub fn header(mut self, name: &'static str, value: &str) -> Self {
         if let Ok(value) = HeaderValue::from_str(value) {
@@ -100,7 +100,8 @@ impl<'r> Call<'r> {
         Ok(self.header("content-type", "application/json"))
     }
 
-    /// Takes a request that another library made: a URL on this server, all headers, and the body.
+    /// Replaces the URL, headers and body with those of a request built by another library. The URL
+    /// must be on this API's server.
     #[cfg(feature = "aws")]
     #[must_use]
     pub(crate) fn ready_made(mut self, url: Url, headers: HeaderMap, body: Vec<u8>) -> Self {
@@ -108,7 +109,7 @@ impl<'r> Call<'r> {
         self
     }
 
-    /// The API that is called.
+    /// The client that created this call.
     pub const fn rest(&self) -> &'r Rest<'r> {
         self.rest
     }
@@ -118,21 +119,21 @@ impl<'r> Call<'r> {
         &self.url
     }
 
-    /// Sends the call, and parses the reply as JSON. The fields that identify the type should be
+    /// Sends the call, and parses the response as JSON. The fields that identify the type should be
     /// required: if a list has `#[serde(default)]`, any other object looks like an empty list.
     ///
     /// # Errors
-    /// Like [`Call::send`], and [`Kind::Answer`] for an empty body, a web page, or JSON of another
-    /// form.
+    /// Like [`Call::send`], and [`Kind::Answer`] for an empty body, a web page, or JSON with an
+    /// unexpected structure.
     pub async fn json<T: DeserializeOwned>(&self) -> Result<T, ResolveError> {
         let reply = self.send().await?;
         self.parse(&reply)
     }
 
-    /// Parses a reply as JSON.
+    /// Parses a response as JSON.
     ///
     /// # Errors
-    /// [`Kind::Answer`] for an empty body, a web page, or JSON of another form.
+    /// [`Kind::Answer`] for an empty body, a web page, or JSON with an unexpected structure.
     pub fn parse<T: DeserializeOwned>(&self, reply: &Reply) -> Result<T, ResolveError> {
         let wrong = |what: &str| {
             let error = self.rest.error(Kind::Answer, self.operation);
@@ -155,7 +156,7 @@ impl<'r> Call<'r> {
         parsed.map_err(|error| wrong(&format!("another shape: {error}")))
     }
 
-    /// Sends the call, and returns a successful reply.
+    /// Sends the call, and returns a successful response.
     ///
     /// # Errors
     /// Like [`Call::exchange`], and the errors that the [`super::Judge`] recognises.
@@ -164,7 +165,7 @@ impl<'r> Call<'r> {
         self.accept(reply)
     }
 
-    /// Checks a reply of [`Call::exchange`], and returns it if it is successful.
+    /// Checks a response of [`Call::exchange`], and returns it if it is successful.
     ///
     /// # Errors
     /// An error of the kind that the [`super::Judge`] recognises.
@@ -175,11 +176,12 @@ impl<'r> Call<'r> {
         }
     }
 
-    /// Sends the call, and returns the reply with any status, unless another attempt may help.
+    /// Sends the call, retrying transient failures. Any other response is returned as it is, even
+    /// if it has an error status.
     ///
     /// # Errors
     /// [`Kind::Unavailable`], [`Kind::Throttled`] or [`Kind::Timeout`] if all attempts within the
-    /// time limit failed; [`Kind::Answer`] if the reply is too large, incomplete, or redirects to
+    /// timeout failed; [`Kind::Answer`] if the response is too large, incomplete, or redirects to
     /// another host.
     ///
     /// # Cancel safety
@@ -196,7 +198,8 @@ impl<'r> Call<'r> {
         Box::pin(attempt::until_settled(&again)).await
     }
 
-    /// The API's time, if it refused a signed call and this machine's clock is far from its own.
+    /// Returns the server's time if the server rejected a signed request and the local clock is off
+    /// by more than [`SKEW_MAX`].
     fn corrected_time(&self, reply: &Reply) -> Option<SystemTime> {
         self.rest.signer.as_ref()?;
         let theirs = httpdate::parse_http_date(reply.header("date")?).ok()?;

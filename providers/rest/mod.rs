@@ -1,9 +1,9 @@
 //! Calls REST APIs for the providers.
 //!
-//! [`Rest`] has the address and the credentials of an API; [`Call`] is one call. A call is repeated
-//! within the time limit of its lookup, and follows redirects only to the same host. It returns a
-//! reply whose status, type and structure are those of the API, or an error. [`Pages`] detects
-//! pages that repeat.
+//! [`Rest`] has the address and the credentials of an API; [`Call`] is one call. A call is retried
+//! until the lookup's deadline, and follows redirects only to the same host. A response with an
+//! unexpected status, content type or structure becomes an error. [`Pages`] detects pagination
+//! loops.
 //!
 //! ```ignore
 //! let rest = Rest::open(lookup, "https://api.example.com").await?.with_bearer(&token);
@@ -46,7 +46,8 @@ use crate::io::{Identity, Route};
 use crate::provider::Lookup;
 use crate::{Kind, ResolveError, Secret, options};
 
-/// An API with its address, route and credentials. `Debug` shows only the host.
+/// A client for one API: its base URL, proxy and TLS settings, and credentials. `Debug` shows only
+/// the host.
 #[derive(Clone)]
 pub struct Rest<'a> {
     lookup: Lookup<'a>,
@@ -56,7 +57,7 @@ pub struct Rest<'a> {
     secrets: Vec<Secret>,
     judge: Judge,
     signer: Option<Arc<dyn Signer>>,
-    /// When the time limit of the lookup ends, by the clock of its [`crate::Io`].
+    /// The deadline, as elapsed time on the clock of the lookup's [`crate::Io`].
     until: Duration,
 }
 
@@ -67,8 +68,9 @@ impl fmt::Debug for Rest<'_> {
 }
 
 impl<'a> Rest<'a> {
-    /// Opens the API at the query's `endpoint`, or else at the vendor's, with the shared options of
-    /// [`crate::HTTP_KEYS`] and the environment. Call it once per lookup.
+    /// Creates a client for the URL in the query's `endpoint` key, or for the `endpoint` argument
+    /// if that key is not set. Applies the options from [`crate::HTTP_KEYS`] and the environment.
+    /// Call it once per lookup.
     ///
     /// # Errors
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for an invalid
@@ -87,8 +89,9 @@ impl<'a> Rest<'a> {
         })
     }
 
-    /// Another server for the same lookup, such as one that issues tokens. It has the same route
-    /// and time limit, but no credentials, and ignores `endpoint`.
+    /// Returns a client for another server in the same lookup, such as a token service. It keeps
+    /// the proxy and TLS settings and the deadline, drops the credentials, and ignores the query's
+    /// `endpoint` key.
     ///
     /// # Errors
     /// [`Kind::Query`] if `base` is not a base URL.
@@ -101,7 +104,7 @@ impl<'a> Rest<'a> {
         })
     }
 
-    /// Uses no proxy. For metadata services, which only the machine itself can reach.
+    /// Bypasses any proxy. Use this for metadata services, which only the machine itself can reach.
     #[must_use]
     pub fn direct(mut self) -> Self {
         let mut route = Route::clone(&self.route);
@@ -128,15 +131,15 @@ impl<'a> Rest<'a> {
         self
     }
 
-    /// Limits the time from now on, so that one part that hangs does not use up the time of the
-    /// whole lookup.
+    /// Moves the deadline to at most `time` from now, so that one zone or region that hangs does
+    /// not use up the whole lookup timeout.
     #[must_use]
     pub fn within(mut self, time: Duration) -> Self {
         self.until = self.until.min(self.lookup.io.clock().elapsed() + time);
         self
     }
 
-    /// Sets the vendor's rules for the meaning of replies.
+    /// Sets the function that classifies responses, for vendors with their own error codes.
     #[must_use]
     pub const fn with_judge(mut self, judge: Judge) -> Self {
         self.judge = judge;
@@ -158,7 +161,7 @@ impl<'a> Rest<'a> {
         self.knowing(password).with_secret(AUTHORIZATION, &value)
     }
 
-    /// Sends a token in another header, such as `x-auth-token`; the name in lower case.
+    /// Sends a token in a custom header, such as `x-auth-token`. `name` must be lowercase.
     #[must_use]
     pub fn with_header(self, name: &'static str, token: &Secret) -> Self {
         self.with_secret(HeaderName::from_static(name), token)
@@ -171,8 +174,7 @@ impl<'a> Rest<'a> {
         self
     }
 
-    /// Adds the credentials of [`crate::LOGIN_KEYS`]. Providers with these keys in their table call
-    /// this.
+    /// Adds the credentials of [`crate::LOGIN_KEYS`]. Call this if the provider accepts those keys.
     ///
     /// # Errors
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for a user without
@@ -196,7 +198,7 @@ impl<'a> Rest<'a> {
 
     fn with_secret(mut self, name: HeaderName, secret: &Secret) -> Self {
         // A token that is not valid in a header, for example because of a line break, is left out,
-        // and the API answers 401.
+        // and the API responds with 401.
         if let Ok(mut value) = HeaderValue::from_str(secret.reveal()) {
             value.set_sensitive(true);
             self.headers.insert(name, value);
@@ -204,7 +206,7 @@ impl<'a> Rest<'a> {
         self.knowing(secret)
     }
 
-    /// Removes this secret from every error of this API, in case a reply repeats it.
+    /// Registers a secret to be masked in this client's errors, in case a response echoes it.
     #[must_use]
     pub fn knowing(mut self, secret: &Secret) -> Self {
         if !secret.reveal().is_empty() {
@@ -213,18 +215,18 @@ impl<'a> Rest<'a> {
         self
     }
 
-    /// A call with GET. The path is relative to the base URL and needs no slash at its beginning.
-    /// Values from the query must be escaped with [`escape`].
+    /// Starts a GET request. `path` is relative to the base URL; a leading slash is optional.
+    /// User-supplied path segments must be escaped with [`escape`].
     pub fn get(&self, operation: &'static str, path: &str) -> Call<'_> {
         self.call(Method::GET, operation, path)
     }
 
-    /// A call with POST. It may be repeated, so it must not change anything.
+    /// Starts a POST request. It may be retried, so it must not have side effects.
     pub fn post(&self, operation: &'static str, path: &str) -> Call<'_> {
         self.call(Method::POST, operation, path)
     }
 
-    /// A call with another method. Like [`Rest::post`], it must not change anything that matters.
+    /// Starts a request with any method. As with [`Rest::post`], it must be safe to retry.
     pub fn call(&self, method: Method, operation: &'static str, path: &str) -> Call<'_> {
         let url = self
             .base
@@ -242,18 +244,18 @@ impl<'a> Rest<'a> {
         &self.base
     }
 
-    /// The lookup.
+    /// The lookup that this client belongs to.
     pub const fn lookup(&self) -> Lookup<'a> {
         self.lookup
     }
 
-    /// An error of this provider.
+    /// Creates an error attributed to the query's provider.
     pub const fn error(&self, kind: Kind, operation: &'static str) -> ResolveError {
         ResolveError::new(kind, self.lookup.query.provider(), operation)
     }
 
-    /// The error for an unfiltered list without any machine, from an API that silently leaves out
-    /// what the caller may not see.
+    /// The error to return when even an unfiltered machine list is empty. Some APIs silently omit
+    /// machines that the token may not read, so this points to a missing permission.
     pub(crate) fn sees_nothing(&self, operation: &'static str, hint: &str) -> ResolveError {
         let error = self.error(Kind::Denied, operation);
         error
@@ -261,14 +263,14 @@ impl<'a> Rest<'a> {
             .with("hint", hint)
     }
 
-    /// Removes this crate's secrets from a text of the API.
+    /// Masks the registered secrets in a string received from the API.
     fn scrub(&self, text: &str) -> String {
         let mask = |text: String, secret: &Secret| text.replace(secret.reveal(), "****");
         self.secrets.iter().fold(text.to_owned(), mask)
     }
 }
 
-/// Escapes a text for use as one segment of a path.
+/// Percent-encodes a string for use as one URL path segment.
 pub fn escape(segment: &str) -> String {
     use std::fmt::Write as _;
     let mut out = String::with_capacity(segment.len());

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::{Call, Rest};
 use crate::{Kind, ResolveError};
 
-/// The pages of one list.
+/// Pagination state of one list. It remembers the cursors seen so far to detect loops.
 #[derive(Debug)]
 pub struct Pages<'r> {
     rest: &'r Rest<'r>,
@@ -18,7 +18,7 @@ pub struct Pages<'r> {
 }
 
 impl<'r> Pages<'r> {
-    /// Starts before the first page.
+    /// Creates the state for a list whose first page has not been read yet.
     pub fn new(rest: &'r Rest<'r>, operation: &'static str) -> Self {
         Self {
             rest,
@@ -30,13 +30,13 @@ impl<'r> Pages<'r> {
     /// Records the token, number or link of the next page. Call it before requesting that page.
     ///
     /// # Errors
-    /// [`Kind::Answer`] if this page was named before, or there are more pages than the limit.
+    /// [`Kind::Answer`] if the cursor was seen before, or there are more pages than the limit.
     pub fn turn(&mut self, cursor: &str) -> Result<(), ResolveError> {
         let error = || self.rest.error(Kind::Answer, self.operation);
         if !self.seen.insert(cursor.to_owned()) {
             return Err(error().with("reply", "a page names one before it as the next"));
         }
-        // The first page has no cursor, so the limit is reached one earlier.
+        // `seen` does not count the first page, which has no cursor; hence `>=`.
         let pages_max = self.rest.lookup().limits.pages;
         if self.seen.len() >= pages_max {
             let error = error().with("reply", "more pages than the limit");
@@ -66,8 +66,8 @@ impl<'r> Pages<'r> {
 type Split<P, T> = fn(P) -> (Vec<T>, Option<String>);
 
 impl Call<'_> {
-    /// All entries of a list whose pages link to each other. `split` returns the entries of a page
-    /// and its link. Parameters of this call that a link lacks are sent again.
+    /// Fetches all entries of a list that is paginated by links. `split` returns a page's entries
+    /// and its link to the next page. This call's query parameters are applied to every link.
     pub(crate) async fn all<P: DeserializeOwned, T>(
         &self,
         split: Split<P, T>,
@@ -86,7 +86,7 @@ impl Call<'_> {
     }
 }
 
-/// Whether two URLs have the same scheme, host and port, and neither contains a user.
+/// Whether two URLs have the same scheme, host and port, and `a` contains no credentials.
 pub(super) fn is_same_server(a: &Url, b: &Url) -> bool {
     let place = |url: &Url| {
         let host = url.host_str().map(str::to_owned);

@@ -1,4 +1,4 @@
-//! The meaning of a reply: its status, and the vendor's error codes.
+//! Classifies responses by status, and extracts error codes, messages and retry delays.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,8 +9,8 @@ use crate::error::STATUS;
 use crate::io::Reply;
 use crate::{Kind, ResolveError};
 
-/// The kind of error in a reply; `None` for a success. If a vendor has its own error codes, check
-/// them first and pass other replies to [`judge_status`]:
+/// A function that classifies a response: it returns the kind of error, or `None` for success. If a
+/// vendor has its own error codes, check them first and pass other responses to [`judge_status`]:
 ///
 /// ```ignore
 /// fn judge(reply: &Reply) -> Option<Kind> {
@@ -22,7 +22,7 @@ use crate::{Kind, ResolveError};
 /// ```
 pub type Judge = fn(&Reply) -> Option<Kind>;
 
-/// The meaning of the status alone.
+/// Classifies a response by its HTTP status alone; `None` for success.
 pub fn judge_status(reply: &Reply) -> Option<Kind> {
     match reply.status {
         200..=299 => None,
@@ -36,19 +36,21 @@ pub fn judge_status(reply: &Reply) -> Option<Kind> {
     }
 }
 
-/// Whether repeating the call a moment later may help.
+/// Whether retrying a moment later may help.
 pub(super) const fn is_transient(kind: Kind) -> bool {
     matches!(kind, Kind::Throttled | Kind::Unavailable | Kind::Timeout)
 }
 
-/// Headers with a pause in milliseconds: the first two are Microsoft's, the third is Amazon's.
+/// Headers with a retry delay in milliseconds: the first two are Microsoft's, the third is
+/// Amazon's.
 const MILLIS: [&str; 3] = ["retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry-after"];
 
-/// The field in which Hetzner's Robot API returns the pause in seconds, because it sends no header.
+/// JSON pointer to the retry delay, in seconds, in a response from Hetzner's Robot API, which sends
+/// no `Retry-After` header.
 const INTERVAL: &str = "/error/interval";
 
-/// The pause that a reply asks for: in milliseconds if the vendor has a header for that, otherwise
-/// in seconds or as a date (RFC 9110, section 10.2.3).
+/// The retry delay that a response requests. A vendor header in milliseconds takes precedence over
+/// `Retry-After`, which holds seconds or a date (RFC 9110, section 10.2.3).
 pub(super) fn pause(reply: &Reply, now: SystemTime) -> Option<Duration> {
     let millis = |name: &&str| reply.header(name)?.trim().parse().ok();
     if let Some(millis) = MILLIS.iter().find_map(millis) {
@@ -66,7 +68,7 @@ pub(super) fn pause(reply: &Reply, now: SystemTime) -> Option<Duration> {
 }
 
 impl Call<'_> {
-    /// The error for this reply.
+    /// Builds an error from a response's status, error code, message and retry delay.
     pub(super) fn refused(&self, kind: Kind, reply: &Reply) -> ResolveError {
         let rest = self.rest;
         let mut error = rest
@@ -101,7 +103,7 @@ const MESSAGES: &[&str] = &[
     "/messages/0/default_message",
 ];
 
-/// The most bytes of an error reply that are searched for XML.
+/// Maximum number of bytes of an error body that are searched for an XML element.
 const REFUSAL_BYTES_MAX: usize = 16 << 10;
 
 /// The text of the first XML element with this name and without attributes.
@@ -140,7 +142,7 @@ fn message(body: &[u8]) -> Option<String> {
     texts.find(|text| !text.is_empty()).map(str::to_owned)
 }
 
-/// The first line of a reply in plain text.
+/// The first line of a response in plain text.
 fn plain(reply: &Reply) -> Option<String> {
     let kind = reply.header("content-type").unwrap_or_default();
     if !kind.starts_with("text/plain") {

@@ -4,7 +4,7 @@
 
 use crate::Key;
 
-/// The provider's own keys, sorted.
+/// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::optional("organization", "no effect: the token belongs to one organization"),
     Key::optional("project", "id of the project; default: all that the token may read")

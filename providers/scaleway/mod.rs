@@ -2,10 +2,10 @@
 //!
 //! Instance API v1, <https://www.scaleway.com/en/developers/api/instances/>, and IPAM API v1,
 //! <https://www.scaleway.com/en/developers/api/ipam/>, with the vendor's client, all read 2026.
-//! Authentication: a secret key in a header. Pages: 100 entries, by number. Instances are listed by
-//! zone. For private networks, an instance lists only its interfaces; their addresses are in the
-//! IPAM list of the region, which is read if there are any. The API hosts that go-discover uses no
-//! longer exist.
+//! Authentication: a secret key in a header. Pagination: 100 entries per page, by number. Instances
+//! are listed by zone. For private networks, an instance lists only its interfaces; their addresses
+//! are in the IPAM list of the region, which is read if there are any. The API hosts that
+//! go-discover uses no longer exist.
 
 mod keys;
 mod reply;
@@ -35,7 +35,7 @@ const SERVERS: &str = "list instances";
 
 const ADDRESSES: &str = "list addresses in private networks";
 
-/// Entries on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: usize = 100;
 
 /// The provider `scaleway`.
@@ -103,7 +103,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// The zones of the query, or else those of this machine's region, or else go-discover's default.
+/// Returns the zones to search: from the query, else from this machine's region, else from
+/// `SCW_DEFAULT_REGION`, else go-discover's default.
 async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
     let told = keys::zones(

@@ -1,4 +1,4 @@
-//! The format of instances, private addresses, and an instance's metadata.
+//! Response types for instances, private addresses, and an instance's metadata.
 //!
 //! This module does no I/O.
 
@@ -83,7 +83,7 @@ impl Server {
         Some(region_of(zone))
     }
 
-    /// The instance, marked as left out if it is not running or lacks the tag.
+    /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the tag.
     pub(super) fn instance(self, tag: Option<&str>, addresses: &[Ip]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));

@@ -2,9 +2,10 @@
 //!
 //! The keys `service`, `proto` and `domain` are go-discover's; `name` is the complete name. The
 //! targets are resolved to IPv4 and IPv6 addresses, unless `targets=names` is set. If one of
-//! several targets cannot be resolved, that is a gap. A single target `.` means that the service
-//! does not exist, which is an empty answer. No record at all is an error, unless `min_records=0`
-//! is set. Priority and weight become tags, and do not affect the order: agents try all addresses.
+//! several targets cannot be resolved, the result is marked as incomplete. A single target `.`
+//! means that the service does not exist, which gives an empty result. No record at all is an
+//! error, unless `min_records=0` is set. Priority and weight become tags, and do not affect the
+//! order: agents try all addresses.
 
 #[cfg(test)]
 mod tests;
@@ -106,7 +107,7 @@ impl Provider for Services {
     }
 }
 
-/// A record.
+/// The target host of an SRV record, and the instance that will receive its addresses.
 struct Service {
     host: Arc<str>,
     instance: Instance,
@@ -142,10 +143,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// The name of the call in explanations.
+/// The operation name shown in errors and diagnostic output.
 const CALL: &str = "look up";
 
-/// Resolves each target once, many at the same time.
+/// Resolves the distinct targets concurrently.
 async fn resolve(lookup: Lookup<'_>, services: Vec<Service>, seen: &mut Seen) {
     let mut by_host: BTreeMap<Arc<str>, Vec<Instance>> = BTreeMap::new();
     for Service { host, instance } in services {
@@ -186,8 +187,8 @@ async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
     })
 }
 
-/// The host of a target. Names in SRV records are complete, so no search list is applied. An IP
-/// address is not allowed there, but is accepted.
+/// Parses an SRV target. Targets are fully qualified, so a trailing dot is added to bypass the
+/// search list. An IP address is accepted too, although the RFC forbids it.
 fn whole(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
     match place::parse(host) {
         Ok((Host::Ip(ip), None)) => Ok(Host::Ip(ip)),

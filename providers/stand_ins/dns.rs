@@ -10,8 +10,8 @@ use quorate_providers::{
 
 use crate::{Place, Program, ask, gaps, program, shown};
 
-/// Servers behind one name. They do not fit into a UDP reply, so the answer is truncated and
-/// requested again over TCP.
+/// Number of records for one name. They do not fit into a UDP response, which forces a retry over
+/// TCP.
 const MANY: u8 = 200;
 
 const ZONE: &str = r#"$TTL 300
@@ -36,7 +36,7 @@ _none._tcp   IN SRV 0 0 0 .
 
 /// BIND with the zone.
 struct Bind {
-    // Declared first, so that it is stopped before its folder is removed.
+    // Declared first, so that it is stopped before its directory is removed.
     _program: Program,
     _place: Place,
     at: SocketAddrV4,

@@ -26,7 +26,7 @@ const PAGE: usize = 10;
 
 /// A running moto.
 struct Moto {
-    // Declared first, so that it is stopped before its folder is removed.
+    // Declared first, so that it is stopped before its directory is removed.
     _program: Program,
     _place: Place,
     at: SocketAddrV4,

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{Place, Program, ask, client, eventually, program, shown};
 
-/// Target groups as people write them.
+/// Typical target groups.
 const GROUPS: &str = r#"[
     {"targets": ["10.0.0.2:8301", "10.0.0.1:8301"], "labels": {"role": "server", "dc": "eu"}},
     {"targets": ["[fd00::1]:8301", "peer.example.com:8301"], "labels": {"role": "client"}},
@@ -45,7 +45,7 @@ async fn server(path: &std::path::Path, place: &Place) -> (Program, SocketAddrV4
         .map(|&arg| arg.to_owned())
         .collect();
     let client = client(None);
-    // Until the server has read its files in the background, it answers with an error.
+    // Until the server has read its files in the background, it responds with an error.
     let answers = || {
         let client = client.clone();
         async move {
@@ -102,7 +102,7 @@ fn labelled(contacts: &[Contact]) -> Labelled {
     contacts.iter().map(one).collect()
 }
 
-/// The targets that Prometheus reads from the server, once there are `count` of them.
+/// The targets that Prometheus reads from the server, once there are `many` of them.
 async fn prometheus(
     path: &std::path::Path,
     place: &Place,

@@ -1,10 +1,10 @@
 //! Tests of the providers against real programs, or against simulations that others use for their
 //! tests.
 //!
-//! They are skipped with a message unless `QUORATE_STAND_INS` names the folder with the programs.
-//! `just stand-ins` installs the programs and runs these tests. Each test starts its programs at an
-//! address of its own, and stops them by process id. If a program could not be installed, its tests
-//! are skipped.
+//! They are skipped with a message unless `QUORATE_STAND_INS` names the directory with the
+//! programs. `just stand-ins` installs the programs and runs these tests. Each test starts its
+//! programs at an address of its own, and stops them by process id. If a program could not be
+//! installed, its tests are skipped.
 
 #![expect(
     clippy::unwrap_used,
@@ -37,7 +37,7 @@ fn shown(answer: &Answer) -> Vec<String> {
     answer.contacts.iter().map(ToString::to_string).collect()
 }
 
-/// The missing parts.
+/// The names of the parts that the lookup could not read.
 fn gaps(answer: &Answer) -> Vec<&str> {
     answer.gaps.iter().map(|gap| gap.part.as_str()).collect()
 }

@@ -1,4 +1,4 @@
-//! A real program for a test: its file, its own address, its output, and its end.
+//! Runs an external program for a test on its own address, captures its output, and stops it.
 
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::eventually;
 
-/// The variable with the folder of the programs.
+/// The environment variable that names the directory of the programs.
 const FOLDER: &str = "QUORATE_STAND_INS";
 
 /// How many log lines a failed test shows.
@@ -18,7 +18,7 @@ const LINES: usize = 20;
 
 static PLACES: AtomicU8 = AtomicU8::new(0);
 
-/// A program in the folder. Prints a message if it is missing and the test has to be skipped.
+/// Returns the path of an installed program. If it is missing, prints that the test is skipped.
 pub(crate) fn program(name: &str) -> Option<PathBuf> {
     let test = std::thread::current().name().unwrap_or("a test").to_owned();
     let Some(folder) = std::env::var_os(FOLDER) else {
@@ -35,7 +35,7 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
     None
 }
 
-/// A loopback address and a folder for one test.
+/// A loopback address and a directory for one test.
 ///
 /// The address is computed from the process id and a counter, so that no other process can take a
 /// port between the check that it is free and the program's start.
@@ -77,24 +77,24 @@ impl Place {
             .unwrap()
     }
 
-    /// A path in the folder.
+    /// A path in the directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    /// Writes a file into the folder.
+    /// Writes a file into the directory.
     pub(crate) fn write(&self, name: &str, content: &str) -> String {
         std::fs::write(self.path(name), content).unwrap();
         self.text(name)
     }
 
-    /// A path in the folder, as a string.
+    /// A path in the directory, as a string.
     pub(crate) fn text(&self, name: &str) -> String {
         self.path(name).to_str().unwrap().to_owned()
     }
 }
 
-/// A folder whose name does not begin with a dot, because some programs ignore such folders.
+/// A directory whose name does not begin with a dot, because some programs ignore such folders.
 fn folder() -> TempDir {
     tempfile::Builder::new()
         .prefix("stand-in-")
@@ -111,7 +111,7 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Starts a program, and waits until it answers.
+    /// Starts a program, and waits until the readiness check `answers` returns `true`.
     pub(crate) async fn start<F>(
         path: &Path,
         place: &Place,
@@ -158,7 +158,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // The process has not been waited for yet, so its id cannot belong to another one.
+        // Killing is safe: until the child is reaped, its process id cannot be reused.
         let _killed = self.child.kill();
         let _status = self.child.wait();
         if std::thread::panicking() {

@@ -1,9 +1,9 @@
 //! Instances of Tencent Cloud (CVM) with a tag.
 //!
 //! CVM API 2017-03-12, `DescribeInstances`, <https://www.tencentcloud.com/document/api/213/33258>,
-//! read 2026. Requests are signed with TC3-HMAC-SHA256. Pages: 100 instances, by offset. Rate
-//! limit: 40 requests a second. Errors have status 200. Machines of the product Lighthouse have
-//! another API and are not found.
+//! read 2026. Requests are signed with TC3-HMAC-SHA256. Pagination: 100 instances per page, by
+//! offset. Rate limit: 40 requests a second. Errors have status 200. Machines of the product
+//! Lighthouse have another API and are not found.
 
 mod reply;
 mod scaling;
@@ -58,7 +58,7 @@ const ACTION: sign::Action = sign::Action {
     name: OPERATION,
 };
 
-/// Instances on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: usize = 100;
 
 /// The provider `tencentcloud`.
@@ -112,7 +112,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     list(&machines, ("Filters", filters), seen).await
 }
 
-/// Adds the instances that one field of the request selects.
+/// Adds the instances that match a request parameter, either `InstanceIds` or `Filters`.
 async fn list(
     rest: &Rest<'_>,
     (field, wanted): (&str, Value),

@@ -1,4 +1,4 @@
-//! The format of a page of instances, and of errors.
+//! Response types for a page of instances and for errors.
 //!
 //! This module does no I/O.
 
@@ -76,7 +76,7 @@ struct Why {
     code: String,
 }
 
-/// The kind of error in a reply. Errors have status 200.
+/// Classifies a response. Errors have status 200.
 pub(super) fn judge(reply: &crate::Reply) -> Option<Kind> {
     if let Some(kind) = judge_status(reply) {
         return Some(kind);
@@ -100,7 +100,7 @@ pub(super) fn judge(reply: &crate::Reply) -> Option<Kind> {
 }
 
 impl Machine {
-    /// The instance, marked as left out if it is not running.
+    /// Converts to an [`Instance`], marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
         let state = self.instance_state;
         let dropped = (state != "RUNNING").then(|| format!("is {state}"));

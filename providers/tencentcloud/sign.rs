@@ -9,7 +9,7 @@ use crate::io::Request;
 use crate::machine::{Account, KeyPair};
 use crate::time::rfc3339;
 
-/// A call of one of the vendor's APIs.
+/// Identifies a Tencent Cloud API operation.
 #[derive(Debug)]
 pub(super) struct Action {
     pub(super) service: &'static str,

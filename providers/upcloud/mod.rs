@@ -39,7 +39,7 @@ const ENDPOINT: &str = "https://api.upcloud.com";
 
 const OPERATION: &str = "list servers";
 
-/// The most simultaneous calls. Chosen: enough to query all servers of a cluster in one round trip.
+/// Maximum number of concurrent requests, enough to query a cluster's servers in one round trip.
 const TOGETHER: usize = 8;
 
 /// The provider `upcloud`.
@@ -104,7 +104,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// A server with its addresses. For one that is left out, there is no call.
+/// Fetches a server's addresses, unless the server is excluded. Returns its id with the result.
 async fn addressed(
     rest: &Rest<'_>,
     instance: Instance,

@@ -1,4 +1,4 @@
-//! The format of servers. The API wraps each list in an object.
+//! Response types for servers. The API wraps each list in an object.
 //!
 //! This module does no I/O.
 
@@ -85,7 +85,8 @@ impl Server {
         (&self.uuid, self.group.as_deref())
     }
 
-    /// The instance without addresses, marked as left out if it is elsewhere or not started.
+    /// Converts to an [`Instance`] without addresses, marked as excluded if it is in another zone
+    /// or not started.
     pub(super) fn instance(self, zone: Option<&str>) -> Instance {
         let dropped = if zone.is_some_and(|zone| zone != self.zone) {
             Some(format!("is in the zone {}", self.zone))
@@ -106,8 +107,8 @@ impl Server {
 }
 
 impl Details {
-    /// The addresses that stay with the server. The utility network is used only if it is asked for
-    /// or there is no private one.
+    /// The server's addresses, except floating ones. The utility network is used only if `network=`
+    /// selects it or the server has no private network.
     pub(super) fn addresses(self) -> Vec<Address> {
         let interfaces = self.server.networking.interfaces.interface;
         let has_private = interfaces.iter().any(|one| one.kind == "private");

@@ -4,7 +4,7 @@
 
 use crate::{Key, time};
 
-/// The provider's own keys, sorted.
+/// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::filled("category_name", "name of the tag's category"),
     Key::optional("host", "vCenter, with an optional port").variable("VSPHERE_SERVER"),

@@ -38,10 +38,10 @@ const MACHINES: &str = "list virtual machines";
 
 const GUEST: &str = "list addresses of a guest";
 
-/// The most simultaneous calls. Chosen: vCenter handles some hundred sessions.
+/// Maximum number of concurrent requests, well below the few hundred sessions that vCenter handles.
 const TOGETHER: usize = 8;
 
-/// Machines in one call. Their ids are part of the URL, with about ten characters each.
+/// Maximum number of machines per list request. Each id adds about ten characters to the URL.
 const AT_ONCE: usize = 100;
 
 /// The provider `vsphere`.
@@ -127,7 +127,7 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// A machine with its addresses. If it is not running, there is no call.
+/// Fetches a machine's addresses if it is running. Returns its id with the result.
 async fn addressed(
     rest: &Rest<'_>,
     machine: reply::Machine,

@@ -1,4 +1,4 @@
-//! The format of tagged objects, machines, and network interfaces of guests.
+//! Response types for tagged objects, machines, and network interfaces of guests.
 //!
 //! This module does no I/O.
 
@@ -32,7 +32,7 @@ pub(super) struct Machine {
 /// A network interface of a guest.
 #[derive(Debug, Deserialize)]
 pub(super) struct Interface {
-    /// The virtual network card; `None` for bridges of containers and similar interfaces.
+    /// The virtual network interface; `None` for bridges of containers and similar interfaces.
     nic: Option<String>,
     ip: Option<Configured>,
 }
@@ -60,8 +60,9 @@ pub(super) fn machines(tagged: Vec<Tagged>) -> Vec<String> {
     machines.map(|object| object.id).collect()
 }
 
-/// The kind of error in a reply about a guest. If `VMware` Tools do not run, the status is 503.
-/// That usually means that another attempt may help, but not in this case.
+/// Classifies the response to a request for a guest's addresses. A 503 with `SERVICE_UNAVAILABLE`
+/// means that `VMware` Tools is not running. It is not treated as an error, because a retry would
+/// not help.
 pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
     let failure = serde_json::from_slice::<Failure>(&reply.body);
     let is_silent = failure.is_ok_and(|failure| failure.error_type == "SERVICE_UNAVAILABLE");
@@ -72,7 +73,7 @@ pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
 }
 
 impl Machine {
-    /// The machine without its addresses, marked as left out if it is not running.
+    /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
         let dropped =
             (self.power_state != "POWERED_ON").then(|| format!("is {}", self.power_state));

@@ -1,4 +1,4 @@
-//! The session at vCenter, and the search for a tag's id.
+//! Opens and closes vCenter sessions, and looks up tag ids.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const CATEGORY: &str = "find the category";
 
 const TAG: &str = "find the tag";
 
-/// Time limit for closing a session. A session that stays open ends by itself.
+/// Timeout for logging out. A session that is left open expires by itself.
 const CLOSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Deserialize)]
@@ -63,7 +63,7 @@ pub(super) async fn tag(rest: &Rest<'_>) -> Result<String, ResolveError> {
     named(rest, TAG, path, ids, "tag_name").await
 }
 
-/// Finds the object whose name is the value of a key, and returns its id.
+/// Returns the id, among `ids`, of the object whose name equals the query's value for `key`.
 async fn named(
     rest: &Rest<'_>,
     operation: &'static str,
@@ -85,7 +85,8 @@ async fn named(
             return Ok(id);
         }
     }
-    // The object may be created later. Returning an empty list would hide a misspelt name.
+    // Return a retryable error, because the object may be created later. An empty result would hide
+    // a misspelt name.
     let error = rest.error(Kind::Answer, operation).with("name", wanted);
     Err(error.with("reply", "vCenter shows this user nothing of this name"))
 }

@@ -2,8 +2,8 @@
 //!
 //! API v2, <https://www.vultr.com/api/#tag/instances/operation/list-instances>, and the vendor's
 //! client govultr, read 2026. Authentication: a token, which may be limited to certain IP
-//! addresses. Rate limit: 30 requests a second. Pages: 500 instances, by cursor. Addresses: a
-//! public IPv4, and a private one in a VPC.
+//! addresses. Rate limit: 30 requests a second. Pagination: 500 instances per page, by cursor.
+//! Addresses: a public IPv4, and a private one in a VPC.
 
 mod reply;
 #[cfg(test)]
@@ -37,7 +37,7 @@ const ENDPOINT: &str = "https://api.vultr.com";
 
 const OPERATION: &str = "list instances";
 
-/// Instances on a page, the most that the API returns.
+/// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
 
 /// The provider `vultr`.

@@ -1,4 +1,4 @@
-//! The format of a page of instances.
+//! Response types for a page of instances.
 //!
 //! This module does no I/O. Missing values are empty strings.
 
@@ -37,8 +37,8 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// The instance, marked as left out if it is not running or does not match. The API's filters
-    /// are checked again here, because the API ignores filters that it does not know.
+    /// Converts to an [`Instance`], marked as excluded if it is not running or does not match. The
+    /// API's filters are checked again here, because the API ignores filters that it does not know.
     pub(super) fn instance(self, [tag, region]: [Option<&str>; 2]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));

@@ -1,5 +1,5 @@
-//! An API server with its store, without nodes. The tests write what kubelets and controllers
-//! would.
+//! A Kubernetes API server with etcd and no nodes. The tests themselves write the objects that
+//! kubelets and controllers would create.
 
 use std::net::SocketAddrV4;
 use std::path::Path;
@@ -17,7 +17,7 @@ const TOKENS: &str = "all-token,all,1,system:masters\nlist-token,list,2\nno-toke
 
 /// The API server, and a client with all permissions.
 pub(super) struct Cluster {
-    /// The programs are stopped in this order, and before their folder is removed.
+    /// The programs are stopped in this order, and before their directory is removed.
     _programs: [Program; 2],
     pub(super) place: Place,
     pub(super) at: SocketAddrV4,
@@ -145,7 +145,7 @@ async fn start_api(path: &Path, place: &Place, store: SocketAddrV4, at: SocketAd
         format!("--etcd-servers=http://{store}"),
         format!("--bind-address={}", at.ip()),
         format!("--secure-port={}", at.port()),
-        // An address for documentation, at which nothing listens.
+        // An address from the range reserved for documentation, so nothing listens on it.
         "--advertise-address=192.0.2.1".to_owned(),
         "--endpoint-reconciler-type=none".to_owned(),
         format!("--cert-dir={certificates}"),

@@ -1,4 +1,4 @@
-//! `k8s` against a real API server with its store: pages of pods, endpoint slices, permissions and
+//! `k8s` against a real API server with etcd: pages of pods, endpoint slices, permissions and
 //! tokens.
 
 mod cluster;
