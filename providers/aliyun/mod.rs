@@ -50,7 +50,7 @@ const OPERATION: &str = "DescribeInstances";
 const PAGE: &str = "100";
 
 /// The prefix of tags that the vendor itself adds. The API cannot filter by them.
-const VENDORS: &str = "acs:";
+const SYSTEM_TAG_PREFIX: &str = "acs:";
 
 /// The provider `aliyun`.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         page = first.clone().query("NextToken", &next).json().await?;
     }
     if seen.instances.is_empty() {
-        check_right(&first).await?;
+        check_permission(&first).await?;
     }
     Ok(())
 }
@@ -117,7 +117,7 @@ fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'
         .get(OPERATION, "")
         .query("MaxResults", PAGE)
         .query("RegionId", region);
-    if key.starts_with(VENDORS) {
+    if key.starts_with(SYSTEM_TAG_PREFIX) {
         return call;
     }
     let call = call.query("Tag.1.Key", key);
@@ -130,7 +130,7 @@ fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'
 
 /// Checks the permission to list instances with a dry run. The API reports a successful dry run
 /// with a special error code.
-async fn check_right(list: &Call<'_>) -> Result<(), ResolveError> {
+async fn check_permission(list: &Call<'_>) -> Result<(), ResolveError> {
     let call = list.clone().query("DryRun", "true");
     let reply = call.exchange().await?;
     if reply::is_permitted(&reply) {

@@ -121,7 +121,7 @@ async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     }
     let shown = format!("this machine shows no cloud ({})", facts.shown());
     let error = ResolveError::new(Kind::Query, NAME, RECOGNISE).with("cause", &shown);
-    let error = match own::witness(lookup).await {
+    let error = match own::cloud_init_name(lookup).await {
         Some(name) => error.with("cloud-init takes it for", &name),
         None => error,
     };

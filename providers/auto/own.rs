@@ -104,16 +104,16 @@ pub(super) async fn read(
         Cloud::Google => google(&metadata, tag.is_some()).await,
         Cloud::Alibaba => Ok(Own {
             group: Group::Tagged("acs:autoscaling:scalingGroupId", ""),
-            ..placed(&metadata, "region").await?
+            ..id_and_region(&metadata, "region").await?
         }),
-        Cloud::Tencent | Cloud::Ibm => placed(&metadata, "region").await,
-        Cloud::Exoscale => placed(&metadata, "zone").await,
+        Cloud::Tencent | Cloud::Ibm => id_and_region(&metadata, "region").await,
+        Cloud::Exoscale => id_and_region(&metadata, "zone").await,
         _ => json(&metadata, cloud, word.as_deref()).await,
     }
 }
 
 /// Reads the machine's id and region. `key` is the provider's query key for the region.
-async fn placed(metadata: &Metadata<'_>, key: &'static str) -> Result<Own, ResolveError> {
+async fn id_and_region(metadata: &Metadata<'_>, key: &'static str) -> Result<Own, ResolveError> {
     Ok(Own {
         id: Some(metadata.id().await?),
         place: vec![(key, metadata.region().await?)],
@@ -122,7 +122,7 @@ async fn placed(metadata: &Metadata<'_>, key: &'static str) -> Result<Own, Resol
 }
 
 async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<Own, ResolveError> {
-    let own = placed(metadata, "region").await?;
+    let own = id_and_region(metadata, "region").await?;
     // The metadata contain tags only if that was enabled for the instance.
     let tags = "latest/meta-data/tags/instance";
     if let Some([key, value]) = tag {
@@ -162,7 +162,7 @@ async fn azure(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<Own, R
             ("resource_group", own.resource_group_name),
             ("vm_scale_set", set),
         ],
-        (None, None) => return Err(alone("scale set", &own.resource_id)),
+        (None, None) => return Err(no_group_error("scale set", &own.resource_id)),
         _ => Vec::new(),
     };
     let mut tags = own.tags_list.into_iter().flatten();
@@ -191,7 +191,7 @@ async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<Own, Resolve
     let group = match manager.as_deref().and_then(group_of_google) {
         Some(pairs) => pairs,
         None if is_tagged => Vec::new(),
-        None => return Err(alone("managed instance group", &id)),
+        None => return Err(no_group_error("managed instance group", &id)),
     };
     Ok(Own {
         id: Some(id),
@@ -292,7 +292,7 @@ async fn json(
 
 /// The cloud that cloud-init detected. It is used only in error messages, because a machine image
 /// may contain a stale copy of cloud-init's file.
-pub(super) async fn witness(lookup: Lookup<'_>) -> Option<String> {
+pub(super) async fn cloud_init_name(lookup: Lookup<'_>) -> Option<String> {
     let text = file(lookup, "/run/cloud-init/instance-data.json").await?;
     let document: Value = serde_json::from_str(&text).ok()?;
     let name = document.pointer("/v1/cloud_name")?.as_str()?;
@@ -308,7 +308,7 @@ pub(super) async fn file(lookup: Lookup<'_>, path: &str) -> Option<String> {
     String::from_utf8(file.ok()?.bytes).ok()
 }
 
-fn alone(group: &str, id: &str) -> ResolveError {
+fn no_group_error(group: &str, id: &str) -> ResolveError {
     let cause =
         format!("{id} is in no {group}; add `tag_key` and `tag_value`, and tag the machines so");
     ResolveError::new(Kind::Query, NAME, "find the group of this machine").with("cause", &cause)

@@ -26,7 +26,7 @@ pub(super) const METADATA_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
 /// The metadata timeout is the lookup timeout divided by this number. It is shorter because the
 /// service never responds outside Azure.
-pub(super) const SHARE: u32 = 3;
+pub(super) const TIMEOUT_DIVISOR: u32 = 3;
 
 /// Path of the Azure Arc agent. If the file exists, Arc manages this server.
 const ARC_PROGRAM: &str = "/opt/azcmagent/bin/himds";
@@ -48,7 +48,7 @@ enum Service {
     Machine(Url),
     /// The token endpoint of a hosted service such as App Service, and the secret from
     /// `IDENTITY_HEADER`.
-    Own(Url, Secret),
+    Hosted(Url, Secret),
     /// Azure Arc on a server outside Azure.
     Arc(Url),
 }
@@ -93,14 +93,14 @@ async fn service(rest: &Rest<'_>) -> Result<Service, ResolveError> {
             return Err(unsupported("Service Fabric"));
         }
         let url = url("IDENTITY_ENDPOINT", &text)?;
-        return Ok(Service::Own(url, Secret::new(proof)));
+        return Ok(Service::Hosted(url, Secret::new(proof)));
     }
     if variable("MSI_ENDPOINT").is_some() {
         return Err(unsupported("Azure Machine Learning and Cloud Shell"));
     }
-    let is_told = endpoint.is_some() && variable("IMDS_ENDPOINT").is_some();
-    if is_told || has_arc(rest).await {
-        let text = endpoint.filter(|_| is_told);
+    let is_configured = endpoint.is_some() && variable("IMDS_ENDPOINT").is_some();
+    if is_configured || has_arc(rest).await {
+        let text = endpoint.filter(|_| is_configured);
         let text = text.as_deref().unwrap_or(ARC_ENDPOINT);
         return Ok(Service::Arc(url("IDENTITY_ENDPOINT", text)?));
     }
@@ -127,7 +127,7 @@ async fn ask(
 ) -> Result<Secret, ResolveError> {
     let (url, version) = match service {
         Service::Machine(url) => (url, "2018-02-01"),
-        Service::Own(url, _) => (url, "2019-08-01"),
+        Service::Hosted(url, _) => (url, "2019-08-01"),
         Service::Arc(url) => (url, "2020-06-01"),
     };
     let mut query = vec![("api-version", version), ("resource", resource)];
@@ -136,11 +136,11 @@ async fn ask(
     query.extend(client.map(|client| ("client_id", client)));
     let server = rest.at(&url.origin().ascii_serialization())?.direct();
     let server = server
-        .within(rest.lookup().limits.deadline / SHARE)
+        .within(rest.lookup().limits.deadline / TIMEOUT_DIVISOR)
         .with_judge(judge);
     let server = match service {
         Service::Machine(_) => server,
-        Service::Own(_, proof) => server.with_header("x-identity-header", proof),
+        Service::Hosted(_, proof) => server.with_header("x-identity-header", proof),
         Service::Arc(_) => {
             let refusal = call(&server, url, &query).exchange().await?;
             let key = arc_key(rest, &refusal).await?;
@@ -159,8 +159,10 @@ fn call<'r>(server: &'r Rest<'_>, url: &Url, query: &[(&str, &str)]) -> Call<'r>
 /// Builds the `Authorization` value for Azure Arc. Arc rejects the first request with a challenge
 /// that names a key file, which only privileged users can read.
 async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveError> {
-    let told = refusal.header("www-authenticate").unwrap_or_default();
-    let path = told.split_once("realm=").map(|(_, path)| Path::new(path));
+    let challenge = refusal.header("www-authenticate").unwrap_or_default();
+    let path = challenge
+        .split_once("realm=")
+        .map(|(_, path)| Path::new(path));
     let is_key = |path: &&Path| {
         path.parent() == Some(Path::new(ARC_KEYS)) && path.extension() == Some("key".as_ref())
     };

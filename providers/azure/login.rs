@@ -39,7 +39,7 @@ pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, Resol
     ] {
         if let (Some(tenant), Some(client), Some(secret)) = (tenant, client, secret) {
             let form = [("client_secret", secret.reveal())];
-            return by_form(rest, cloud, [tenant, client], &form, &secret).await;
+            return client_credentials(rest, cloud, [tenant, client], &form, &secret).await;
         }
     }
     let (tenant, client) = (own_tenant.or(tenant), own_client.or(client));
@@ -51,14 +51,14 @@ pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, Resol
                 ("client_assertion_type", kind),
                 ("client_assertion", assertion.reveal()),
             ];
-            by_form(rest, cloud, [&tenant, &client], &form, &assertion).await
+            client_credentials(rest, cloud, [&tenant, &client], &form, &assertion).await
         }
         (_, client, _) => identity::token(rest, cloud, client.as_deref()).await,
     }
 }
 
 /// Logs in with the client's credentials (RFC 6749, section 4.4).
-async fn by_form(
+async fn client_credentials(
     rest: &Rest<'_>,
     cloud: Cloud,
     [tenant, client]: [&str; 2],

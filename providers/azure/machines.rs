@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use crate::{Kind, ResolveError, Seen};
 
-use super::door::Door;
 use super::join::{Found, Machine};
 use super::keys::{Settings, Wanted};
+use super::session::Session;
 use super::transport::{self, Page};
 use super::{NAME, nics};
 
@@ -61,12 +61,12 @@ pub(super) fn absent(settings: &Settings) -> ResolveError {
 }
 
 /// All machines of a subscription with their tags. Power states are in another list.
-pub(super) async fn all(door: &Door, subscription: &str) -> Result<Machines, ResolveError> {
-    let client = transport::client(door, ALL).await?;
+pub(super) async fn all(session: &Session, subscription: &str) -> Result<Machines, ResolveError> {
+    let client = transport::client(session, ALL).await?;
     let list = client.virtual_machines_client().list_all(subscription);
     let list = list.into_stream();
     let mut machines = Machines::new();
-    transport::pages(door, ALL, list, |page| {
+    transport::pages(session, ALL, list, |page| {
         machines.extend(page.value.into_iter().filter_map(machine));
         Ok(())
     })
@@ -76,14 +76,14 @@ pub(super) async fn all(door: &Door, subscription: &str) -> Result<Machines, Res
 
 /// Adds the power states of a subscription's machines.
 pub(super) async fn add_power(
-    door: &Door,
+    session: &Session,
     subscription: &str,
     machines: &mut Machines,
 ) -> Result<(), ResolveError> {
-    let client = transport::client(door, ALL).await?;
+    let client = transport::client(session, ALL).await?;
     let list = client.virtual_machines_client().list_all(subscription);
     let list = list.status_only("true").into_stream();
-    transport::pages(door, ALL, list, |page| {
+    transport::pages(session, ALL, list, |page| {
         for (id, told) in page.value.into_iter().filter_map(machine) {
             if let Some(known) = machines.get_mut(&id) {
                 known.state = told.state;
@@ -97,7 +97,7 @@ pub(super) async fn add_power(
 /// Records a compute API error, which marks the result as incomplete. A permission error is ignored
 /// if the interfaces alone gave a match (`is_enough`), because credentials set up for go-discover
 /// may only be able to read interfaces.
-pub(super) fn note(part: String, error: ResolveError, is_enough: bool, seen: &mut Seen) {
+pub(super) fn record_error(part: String, error: ResolveError, is_enough: bool, seen: &mut Seen) {
     if !is_enough || error.kind() != Kind::Denied {
         seen.gap(part, error);
     }
@@ -118,7 +118,7 @@ struct SetProperties {
 /// Interfaces and machines of a scale set. Machines of a flexible set are ordinary machines, and
 /// the set's own list of interfaces is empty.
 pub(super) async fn of_set(
-    door: &Door,
+    session: &Session,
     subscription: &str,
     group: &str,
     set: &str,
@@ -126,23 +126,23 @@ pub(super) async fn of_set(
 ) -> Result<Found, ResolveError> {
     let below = format!("subscriptions/{subscription}/resourceGroups/{group}/providers");
     let path = format!("{below}/Microsoft.Compute/virtualMachineScaleSets/{set}");
-    let url = door.url(&path, &[("api-version", VERSION)]).await?;
-    let compute = door.share(2);
+    let url = session.url(&path, &[("api-version", VERSION)]).await?;
+    let compute = session.share(2);
     let mode = match compute.json::<Set>(GET_SET, &url).await {
         Err(error) if is_absent(&error) => return Err(error),
         outcome => outcome.map(|set| set.properties.orchestration_mode.unwrap_or_default()),
     };
     if mode.as_deref().is_ok_and(|mode| mode == "Flexible") {
         let nics = format!("{below}/Microsoft.Network/networkInterfaces");
-        let nics = nics::list(door, &nics, nics::VERSION, seen).await?;
+        let nics = nics::list(session, &nics, nics::VERSION, seen).await?;
         let public = format!("{below}/Microsoft.Network/publicIPAddresses");
         let mut found = Found::new(nics, public);
-        found.machines = of_flexible(door, subscription, group, &path).await?;
+        found.machines = of_flexible(session, subscription, group, &path).await?;
         found.is_of_machines = true;
         return Ok(found);
     }
     let nics = nics::list(
-        door,
+        session,
         &format!("{path}/networkInterfaces"),
         nics::SET_VERSION,
         seen,
@@ -151,7 +151,7 @@ pub(super) async fn of_set(
     // The list is empty for flexible sets, so an interface in it means that the set is uniform.
     let has_nics = !nics.is_empty();
     let mut found = Found::new(nics, format!("{path}/publicipaddresses"));
-    let error = match of_uniform(&door.share(2), subscription, group, set).await {
+    let error = match of_uniform(&session.share(2), subscription, group, set).await {
         Ok(machines) => {
             found.machines = machines;
             mode.err()
@@ -160,19 +160,19 @@ pub(super) async fn of_set(
     };
     if let Some(error) = error {
         let part = format!("virtual machines of scale set {set}");
-        note(part, error, has_nics, seen);
+        record_error(part, error, has_nics, seen);
     }
     Ok(found)
 }
 
 async fn of_flexible(
-    door: &Door,
+    session: &Session,
     subscription: &str,
     group: &str,
     path: &str,
 ) -> Result<Machines, ResolveError> {
     let id = format!("/{path}");
-    let client = transport::client(door, IN_GROUP).await?;
+    let client = transport::client(session, IN_GROUP).await?;
     let list = client
         .virtual_machines_client()
         .list(group, subscription)
@@ -180,7 +180,7 @@ async fn of_flexible(
         .expand("instanceView")
         .into_stream();
     let mut machines = Machines::new();
-    transport::pages(door, IN_GROUP, list, |page| {
+    transport::pages(session, IN_GROUP, list, |page| {
         // Other implementations of the API may ignore the filter.
         let is_member = |machine: &models::VirtualMachine| {
             let properties = machine.properties.as_ref();
@@ -197,19 +197,19 @@ async fn of_flexible(
 }
 
 async fn of_uniform(
-    door: &Door,
+    session: &Session,
     subscription: &str,
     group: &str,
     set: &str,
 ) -> Result<Machines, ResolveError> {
-    let client = transport::client(door, IN_SET).await?;
+    let client = transport::client(session, IN_SET).await?;
     let list = client
         .virtual_machine_scale_set_v_ms_client()
         .list(group, set, subscription)
         .expand("instanceView")
         .into_stream();
     let mut machines = Machines::new();
-    transport::pages(door, IN_SET, list, |page| {
+    transport::pages(session, IN_SET, list, |page| {
         machines.extend(page.value.into_iter().filter_map(|one| {
             let view = one.properties.and_then(|all| all.instance_view);
             let statuses = view.map(|view| view.statuses).unwrap_or_default();

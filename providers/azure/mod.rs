@@ -14,13 +14,13 @@
 //!   retries within its timeout.
 //! - Address kinds: private IPv4 and IPv6 of each interface; public ones if requested.
 
-mod door;
 mod identity;
 mod join;
 mod keys;
 mod login;
 mod machines;
 mod nics;
+mod session;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
@@ -31,8 +31,8 @@ use crate::{
     ResolveError, Seen,
 };
 
-use door::Door;
 use keys::{Settings, Wanted};
+use session::Session;
 use subscriptions::Subscriptions;
 
 /// The name of the provider.
@@ -78,22 +78,22 @@ impl Provider for Azure {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let settings =
         Settings::from_query(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
-    let door = Door::open(lookup, settings.cloud);
-    let Subscriptions { ids, origin } = subscriptions::find(&door.rest().await?).await?;
+    let session = Session::open(lookup, settings.cloud);
+    let Subscriptions { ids, origin } = subscriptions::find(&session.rest().await?).await?;
     if let Some(origin) = origin {
         lookup
             .io
             .searched(&format!("subscription {} (from {origin})", ids.join(", ")));
     }
     // Log in first, so that bad credentials give one error and not one per subscription.
-    door.log_in().await?;
+    session.log_in().await?;
     if let [only] = ids.as_slice() {
-        return subscription(&door, &settings, only, seen).await;
+        return subscription(&session, &settings, only, seen).await;
     }
     let mut left = u32::try_from(ids.len()).unwrap_or(u32::MAX);
     let mut is_absent = !ids.is_empty();
     for name in &ids {
-        let part = door.share(left);
+        let part = session.share(left);
         left = left.saturating_sub(1);
         match subscription(&part, &settings, name, seen).await {
             Ok(()) => is_absent = false,
@@ -111,18 +111,18 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 async fn subscription(
-    door: &Door,
+    session: &Session,
     settings: &Settings,
     name: &str,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
     let mut found = match &settings.wanted {
-        Wanted::Tag { .. } => tagged(door, settings, name, seen).await?,
-        Wanted::Set { group, set } => machines::of_set(door, name, group, set, seen).await?,
+        Wanted::Tag { .. } => tagged(session, settings, name, seen).await?,
+        Wanted::Set { group, set } => machines::of_set(session, name, group, set, seen).await?,
     };
     if settings.wants_public {
         let part = format!("public addresses of subscription {name}");
-        match nics::public_addresses(&door.share(2), &found.public_path).await {
+        match nics::public_addresses(&session.share(2), &found.public_path).await {
             Ok(public) => found.public = public,
             Err(error) => seen.gap(part, error),
         }
@@ -133,7 +133,7 @@ async fn subscription(
 /// All interfaces of a subscription, and the tags and power states of its machines. The interfaces
 /// alone may be sufficient, so listing the machines gets only half of the remaining time.
 async fn tagged(
-    door: &Door,
+    session: &Session,
     settings: &Settings,
     name: &str,
     seen: &mut Seen,
@@ -143,10 +143,10 @@ async fn tagged(
         None => format!("subscriptions/{name}"),
     };
     let path = format!("{below}/providers/Microsoft.Network/networkInterfaces");
-    let nics = nics::list(door, &path, nics::VERSION, seen).await?;
+    let nics = nics::list(session, &path, nics::VERSION, seen).await?;
     let public_path = format!("{below}/providers/Microsoft.Network/publicIPAddresses");
     let mut found = join::Found::new(nics, public_path);
-    let compute = door.share(2);
+    let compute = session.share(2);
     let wanted = &settings.wanted;
     let outcome = match machines::all(&compute, name).await {
         Ok(machines) => {
@@ -163,7 +163,7 @@ async fn tagged(
     };
     if let Err(error) = outcome {
         let part = format!("virtual machines of subscription {name}");
-        machines::note(part, error, found.has_tagged_nic(wanted), seen);
+        machines::record_error(part, error, found.has_tagged_nic(wanted), seen);
     }
     Ok(found)
 }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::{Kind, Pages, ResolveError, Seen};
 
-use super::door::Door;
+use super::session::Session;
 
 const INTERFACES: &str = "network interfaces, list";
 const PUBLIC: &str = "public addresses, list";
@@ -89,13 +89,13 @@ pub(super) type PublicAddresses = HashMap<String, Vec<IpAddr>>;
 /// Reads every page of interfaces. If a later page cannot be fetched, the earlier pages are kept
 /// and the result is marked as incomplete.
 pub(super) async fn list(
-    door: &Door,
+    session: &Session,
     path: &str,
     version: &str,
     seen: &mut Seen,
 ) -> Result<Vec<Nic>, ResolveError> {
     let mut all = Vec::new();
-    match read(&door.almost(), INTERFACES, path, version, &mut all).await {
+    match read(&session.with_margin(), INTERFACES, path, version, &mut all).await {
         Ok(()) => Ok(all),
         Err(error) if all.is_empty() || error.kind() == Kind::Answer => Err(error),
         Err(error) => {
@@ -107,13 +107,13 @@ pub(super) async fn list(
 
 /// Reads every page of public addresses.
 pub(super) async fn public_addresses(
-    door: &Door,
+    session: &Session,
     path: &str,
 ) -> Result<PublicAddresses, ResolveError> {
     let is_of_set = path.ends_with("publicipaddresses");
     let version = if is_of_set { SET_VERSION } else { VERSION };
     let mut list: Vec<Public> = Vec::new();
-    read(door, PUBLIC, path, version, &mut list).await?;
+    read(session, PUBLIC, path, version, &mut list).await?;
     let mut found = PublicAddresses::new();
     for one in list {
         let ip = one.properties.ip_address.and_then(|text| text.parse().ok());
@@ -129,17 +129,17 @@ pub(super) async fn public_addresses(
 }
 
 async fn read<T: DeserializeOwned>(
-    door: &Door,
+    session: &Session,
     operation: &'static str,
     path: &str,
     version: &str,
     all: &mut Vec<T>,
 ) -> Result<(), ResolveError> {
-    let rest = door.rest().await?;
+    let rest = session.rest().await?;
     let mut pages = Pages::new(&rest, operation);
-    let mut url = door.url(path, &[("api-version", version)]).await?;
+    let mut url = session.url(path, &[("api-version", version)]).await?;
     loop {
-        let page: List<T> = door.json(operation, &url).await?;
+        let page: List<T> = session.json(operation, &url).await?;
         all.extend(page.value);
         match page.next_link.filter(|next| !next.is_empty()) {
             Some(next) => url = pages.follow(&next)?.url().clone(),

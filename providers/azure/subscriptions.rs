@@ -5,7 +5,7 @@
 
 use crate::{Kind, Lookup, ResolveError, Rest};
 
-use super::identity::{METADATA, METADATA_VARIABLE, SHARE};
+use super::identity::{METADATA, METADATA_VARIABLE, TIMEOUT_DIVISOR};
 use super::keys::{check_subscriptions, words};
 
 const FIND: &str = "find the subscription";
@@ -44,7 +44,7 @@ async fn of_machine(rest: &Rest<'_>) -> Result<String, ResolveError> {
     let host = lookup.io.environment().value(METADATA_VARIABLE);
     let host = host.as_deref().unwrap_or(METADATA);
     let server = rest.at(host)?.direct();
-    let server = server.within(lookup.limits.deadline / SHARE);
+    let server = server.within(lookup.limits.deadline / TIMEOUT_DIVISOR);
     let call = server
         .get(FIND, "metadata/instance/compute/subscriptionId")
         .header("metadata", "true")

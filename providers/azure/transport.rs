@@ -2,7 +2,7 @@
 //!
 //! The SDK follows links to the next page to any server, and sends the token there. It also reads
 //! responses of any size, and may log its requests. So it gets a placeholder as its token, and
-//! sends every request through [`super::door`], which adds the real token and applies the limits.
+//! sends every request through [`super::session`], which adds the real token and applies the limits.
 
 use std::sync::Arc;
 
@@ -20,13 +20,16 @@ use serde::de::IgnoredAny;
 use crate::{Kind, Pages, ResolveError};
 
 use super::NAME;
-use super::door::Door;
+use super::session::Session;
 
-/// Builds an SDK client that sends its requests through `door`.
-pub(super) async fn client(door: &Door, operation: &'static str) -> Result<Client, ResolveError> {
-    let endpoint = door.rest().await?.base().clone();
+/// Builds an SDK client that sends its requests through `session`.
+pub(super) async fn client(
+    session: &Session,
+    operation: &'static str,
+) -> Result<Client, ResolveError> {
+    let endpoint = session.rest().await?.base().clone();
     let transport = Transport {
-        door: door.clone(),
+        session: session.clone(),
         operation,
     };
     let client = Client::builder(Arc::new(NoToken))
@@ -47,12 +50,12 @@ pub(super) trait Page {
 
 /// Passes every page of an SDK list operation to `each`.
 pub(super) async fn pages<P: Page>(
-    door: &Door,
+    session: &Session,
     operation: &'static str,
     mut stream: impl Stream<Item = Result<P, Error>> + Unpin,
     mut each: impl FnMut(P) -> Result<(), ResolveError>,
 ) -> Result<(), ResolveError> {
-    let rest = door.rest().await?;
+    let rest = session.rest().await?;
     let mut pages = Pages::new(&rest, operation);
     while let Some(page) = stream.next().await {
         let page = page.map_err(|error| failure(operation, error))?;
@@ -92,7 +95,7 @@ impl TokenCredential for NoToken {
 
 #[derive(Debug)]
 struct Transport {
-    door: Door,
+    session: Session,
     operation: &'static str,
 }
 
@@ -108,7 +111,7 @@ impl HttpClient for Transport {
 
 impl Transport {
     async fn send(&self, request: &Request) -> Result<Vec<u8>, ResolveError> {
-        let rest = self.door.rest().await?;
+        let rest = self.session.rest().await?;
         let mut url = request.url().clone();
         // Restore the path prefix of a custom endpoint, which the SDK drops. Next-page links
         // already contain it.
@@ -117,7 +120,7 @@ impl Transport {
             let path = format!("{before}{}", url.path().trim_start_matches('/'));
             url.set_path(&path);
         }
-        let reply = self.door.get(self.operation, &url).await?;
+        let reply = self.session.get(self.operation, &url).await?;
         let _is_json: IgnoredAny = rest.get(self.operation, "").parse(&reply)?;
         Ok(reply.body)
     }

@@ -137,7 +137,7 @@ pub(super) fn server(lookup: Lookup<'_>) -> Result<String, ResolveError> {
         let error = ResolveError::new(Kind::Query, NAME, "find the agent");
         error.with("cause", &format!("`server` or `CONSUL_HTTP_ADDR` {why}"))
     })?;
-    Ok(whole(text, scheme))
+    Ok(with_scheme(text, scheme))
 }
 
 /// Whether [`token`] returns a token.
@@ -166,7 +166,7 @@ pub(super) fn list<'q>(query: &'q Query, key: &str) -> impl Iterator<Item = &'q 
         .filter(|part| !part.is_empty())
 }
 
-fn whole(text: &str, scheme: &str) -> String {
+fn with_scheme(text: &str, scheme: &str) -> String {
     if text.contains("://") {
         return text.to_owned();
     }
@@ -177,7 +177,7 @@ fn check_server(text: &str) -> Result<(), String> {
     if text.starts_with("unix:") {
         return Err("is a TCP address; a Unix socket is not asked".to_owned());
     }
-    match check_url(&whole(text, "http")) {
+    match check_url(&with_scheme(text, "http")) {
         Ok(()) => Ok(()),
         Err(_no_url) => {
             Err("is `host:port`, or a URL with no more than an optional path".to_owned())

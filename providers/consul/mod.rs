@@ -120,7 +120,7 @@ async fn service(
             seen,
         )?;
     }
-    doubts(rest, operation, &format!("service {name}"), &reply, seen);
+    record_gaps(rest, operation, &format!("service {name}"), &reply, seen);
     Ok(())
 }
 
@@ -134,7 +134,7 @@ async fn nodes(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         list.into_iter().map(|node| node.instance(reply::NODES)),
         seen,
     )?;
-    doubts(rest, reply::NODES, "nodes", &reply, seen);
+    record_gaps(rest, reply::NODES, "nodes", &reply, seen);
     Ok(())
 }
 
@@ -191,8 +191,14 @@ fn add(
 }
 
 /// Marks the result as incomplete if ACLs may have filtered it or the cluster has no leader.
-fn doubts(rest: &Rest<'_>, operation: &'static str, part: &str, reply: &Reply, seen: &mut Seen) {
-    if let Some(cause) = withheld(rest.lookup(), reply) {
+fn record_gaps(
+    rest: &Rest<'_>,
+    operation: &'static str,
+    part: &str,
+    reply: &Reply,
+    seen: &mut Seen,
+) {
+    if let Some(cause) = acl_filter_reason(rest.lookup(), reply) {
         let error = rest.error(Kind::Denied, operation).with("cause", cause);
         seen.gap(format!("{part}, what the token may not see"), error);
     }
@@ -204,7 +210,7 @@ fn doubts(rest: &Rest<'_>, operation: &'static str, part: &str, reply: &Reply, s
 }
 
 /// Returns the reason if ACLs may have hidden entries of the list.
-fn withheld(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> {
+fn acl_filter_reason(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> {
     if reply.header("x-consul-results-filtered-by-acls") == Some("true") {
         return Some("the token may not see all of the list");
     }

@@ -100,11 +100,11 @@ fn tagged(call: Call<'_>) -> Call<'_> {
 
 async fn token(lookup: Lookup<'_>) -> Result<Secret, ResolveError> {
     /// The environment variable that the vendor's own command-line tool reads.
-    const ALSO: &str = "DIGITALOCEAN_ACCESS_TOKEN";
+    const CLI_VARIABLE: &str = "DIGITALOCEAN_ACCESS_TOKEN";
     if let Some(token) = lookup.secret("api_token").await? {
         return Ok(token);
     }
-    let also = lookup.io.environment().value(ALSO).map(Secret::new);
+    let also = lookup.io.environment().value(CLI_VARIABLE).map(Secret::new);
     also.ok_or_else(|| {
         ResolveError::new(Kind::Credentials, NAME, "find the token").with(
             "cause",

@@ -20,11 +20,11 @@ pub(super) struct Page {
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Links {
-    pages: Option<Neighbours>,
+    pages: Option<PageLinks>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Neighbours {
+struct PageLinks {
     next: Option<String>,
 }
 

@@ -93,10 +93,10 @@ impl Provider for Program {
             let output = output.map_err(|cause| error(kind(&cause)).with_source(cause))?;
             let is_partial = output.code == code(lookup.query) && output.code.is_some();
             if output.code != Some(0) && !is_partial {
-                return Err(with_end(error(Kind::Unavailable), &output));
+                return Err(with_exit_status(error(Kind::Unavailable), &output));
             }
             let found = printed::instances(&output.stdout, CALL).map_err(|why| {
-                with_end(
+                with_exit_status(
                     error(Kind::Answer).with("reply", &format!("the output {why}")),
                     &output,
                 )
@@ -105,7 +105,7 @@ impl Provider for Program {
             if is_partial {
                 seen.gap(
                     "what the program says is missing",
-                    with_end(error(Kind::Unavailable), &output),
+                    with_exit_status(error(Kind::Unavailable), &output),
                 );
             }
             Ok(())
@@ -149,7 +149,7 @@ const fn kind(error: &ExecError) -> Kind {
 }
 
 /// Adds the program's exit code and its last line on standard error.
-fn with_end(error: ResolveError, output: &Output) -> ResolveError {
+fn with_exit_status(error: ResolveError, output: &Output) -> ResolveError {
     let end = output.code.map_or_else(
         || "ended by a signal".to_owned(),
         |code| format!("exit code {code}"),

@@ -11,7 +11,7 @@ use crate::auth::{Signer, hmac_sha256};
 use crate::io::Request;
 
 /// How long a signature is valid, as in the vendor's client.
-const LIFE: Duration = Duration::from_mins(10);
+const VALIDITY: Duration = Duration::from_mins(10);
 
 /// Signs with an API key.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Exo2 {
 
 impl Signer for Exo2 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
-        let expires = now.duration_since(UNIX_EPOCH).unwrap_or_default() + LIFE;
+        let expires = now.duration_since(UNIX_EPOCH).unwrap_or_default() + VALIDITY;
         let header = self.authorization(request.url.path(), expires.as_secs());
         if let Ok(value) = HeaderValue::from_str(&header) {
             request.headers.insert(AUTHORIZATION, value);

@@ -113,13 +113,17 @@ async fn read_file(lookup: Lookup<'_>, path: &Path, seen: &mut Seen) -> Result<(
     let found = format::instances(format, &text, CALL).map_err(wrong)?;
     let labels = labels(lookup.query);
     for instance in found {
-        seen.add(marked(chosen(instance, &labels), path, &file));
+        seen.add(with_file_tags(
+            filter_by_labels(instance, &labels),
+            path,
+            &file,
+        ));
     }
     Ok(())
 }
 
 /// Adds the tags `file` and `file_modified`.
-fn marked(mut instance: Instance, path: &Path, file: &File) -> Instance {
+fn with_file_tags(mut instance: Instance, path: &Path, file: &File) -> Instance {
     let age = file.modified.duration_since(UNIX_EPOCH).unwrap_or_default();
     let tags = [
         ("file", path.display().to_string()),
@@ -131,7 +135,7 @@ fn marked(mut instance: Instance, path: &Path, file: &File) -> Instance {
 }
 
 /// Marks an instance as excluded if it lacks one of the labels.
-fn chosen(instance: Instance, labels: &BTreeMap<&str, &str>) -> Instance {
+fn filter_by_labels(instance: Instance, labels: &BTreeMap<&str, &str>) -> Instance {
     let mut wanted = labels.iter();
     let lacking =
         wanted.find(|(name, value)| instance.tags.get(**name).is_none_or(|is| is != **value));
@@ -147,7 +151,7 @@ async fn matching(lookup: Lookup<'_>, path: &str, seen: &mut Seen) -> Vec<PathBu
     let Some((before, after)) = file_name(path).split_once('*') else {
         return vec![PathBuf::from(path)];
     };
-    let is_meant = |found: &PathBuf| {
+    let is_match = |found: &PathBuf| {
         let name = found.file_name().and_then(|name| name.to_str());
         name.is_some_and(|name| {
             let is_long = name.len() >= before.len().saturating_add(after.len());
@@ -163,7 +167,7 @@ async fn matching(lookup: Lookup<'_>, path: &str, seen: &mut Seen) -> Vec<PathBu
             return Vec::new();
         }
     };
-    found.retain(is_meant);
+    found.retain(is_match);
     let files_max = lookup.limits.pages;
     let problem = match found.len() {
         0 => "no file has such a name".to_owned(),

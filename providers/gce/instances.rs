@@ -95,7 +95,7 @@ pub(super) async fn read(
         }
     }
     let known = seen.instances.len();
-    let outcome = everywhere(&session.tenths(TENTHS), settings, members, seen).await;
+    let outcome = read_aggregated(&session.tenths(TENTHS), settings, members, seen).await;
     match outcome {
         Err(error) if error.kind() == Kind::Timeout && seen.instances.len() == known => {
             let zones = zones::wanted(session, settings).await;
@@ -107,7 +107,7 @@ pub(super) async fn read(
 }
 
 /// Adds the instances of all zones, with a call for each page.
-async fn everywhere(
+async fn read_aggregated(
     session: &Session<'_>,
     settings: &Settings,
     members: Option<&Members>,

@@ -96,7 +96,7 @@ impl Settings {
         }
         let zones = match query.value("zone_pattern") {
             Some(pattern) => {
-                Some(whole(pattern).map_err(|why| query.refusal("zone_pattern", why))?)
+                Some(anchored(pattern).map_err(|why| query.refusal("zone_pattern", why))?)
             }
             None => None,
         };
@@ -168,13 +168,13 @@ pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-fn whole(pattern: &str) -> Result<Regex, String> {
+fn anchored(pattern: &str) -> Result<Regex, String> {
     let parsed = Regex::new(&format!("^(?:{pattern})$"));
     parsed.map_err(|error| format!("is no regular expression: {error}"))
 }
 
 fn check_pattern(text: &str) -> Result<(), String> {
-    whole(text).map(drop)
+    anchored(text).map(drop)
 }
 
 fn check_text(text: &str) -> Result<(), String> {

@@ -132,7 +132,7 @@ pub(super) async fn read(
         if page.kind != list.kind {
             return Err(error(Kind::Answer).with("reply", "another kind of list"));
         }
-        note(&page, settings, seen, error);
+        record_gaps(&page, settings, seen, error);
         for (name, scope) in page.items {
             each(&name, scope, seen)?;
         }
@@ -142,7 +142,12 @@ pub(super) async fn read(
 }
 
 /// Records each zone or region that the page reports as unreadable as missing from the result.
-fn note(page: &Page, settings: &Settings, seen: &mut Seen, error: impl Fn(Kind) -> ResolveError) {
+fn record_gaps(
+    page: &Page,
+    settings: &Settings,
+    seen: &mut Seen,
+    error: impl Fn(Kind) -> ResolveError,
+) {
     let told = |warning: &Option<Warning>| warning.as_ref()?.error(&error);
     let mut gaps = Vec::new();
     for (name, scope) in &page.items {

@@ -17,7 +17,7 @@ const HOST_VARIABLE: &str = "GCE_METADATA_HOST";
 
 /// The metadata timeout is the lookup timeout divided by this number. It is shorter because
 /// requests may hang outside Google Cloud.
-const SHARE: u32 = 3;
+const TIMEOUT_DIVISOR: u32 = 3;
 
 const PROJECT: &str = "ask the metadata server for the project";
 const TOKEN: &str = "ask the metadata server for a token";
@@ -60,7 +60,7 @@ async fn ask(rest: &Rest<'_>, operation: &'static str, path: &str) -> Result<Rep
     let host = lookup.io.environment().value(HOST_VARIABLE);
     let host = host.unwrap_or_else(|| HOST.to_owned());
     let server = rest.at(&format!("http://{host}"))?.direct();
-    let server = server.within(lookup.limits.deadline / SHARE);
+    let server = server.within(lookup.limits.deadline / TIMEOUT_DIVISOR);
     let call = server
         .get(operation, path)
         .header("metadata-flavor", "Google");

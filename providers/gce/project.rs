@@ -16,7 +16,7 @@ const VARIABLE: &str = "GOOGLE_CLOUD_PROJECT";
 
 /// Timeout for the metadata server when there is a fallback project. It is short because the server
 /// normally responds within milliseconds.
-const PATIENCE: Duration = Duration::from_secs(2);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Project {
@@ -38,7 +38,7 @@ pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, Re
         origin: Some(origin),
     };
     let variable = lookup.io.environment().value(VARIABLE);
-    let elsewhere = match (variable, source.project()) {
+    let fallback = match (variable, source.project()) {
         // No fallback is needed: the token also comes from the metadata server, so that server must
         // be reachable anyway.
         _ if matches!(source, Source::Machine) => None,
@@ -46,10 +46,10 @@ pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, Re
         (None, Some(id)) => Some(of(id.to_owned(), "the credentials file")),
         (None, None) => None,
     };
-    let Some(elsewhere) = elsewhere else {
+    let Some(fallback) = fallback else {
         let id = metadata::project(rest).await?;
         return Ok(of(id, "the machine"));
     };
-    let machine = metadata::project(&rest.clone().within(PATIENCE)).await;
-    Ok(machine.map_or(elsewhere, |id| of(id, "the machine")))
+    let machine = metadata::project(&rest.clone().within(METADATA_TIMEOUT)).await;
+    Ok(machine.map_or(fallback, |id| of(id, "the machine")))
 }

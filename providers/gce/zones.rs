@@ -22,7 +22,7 @@ const INSTANCES: &str = "instances.list";
 
 /// Maximum number of zones read concurrently. A project has about 100 zones, and each takes about
 /// 100 ms.
-const AT_ONCE: usize = 10;
+const CONCURRENCY: usize = 10;
 
 /// Number of similar zone names to suggest when `zone_pattern` matches no zone.
 const NAMES_SHOWN: usize = 3;
@@ -102,7 +102,7 @@ pub(super) async fn read(
         let outcome = one(part, &zone, settings, members, &mut found).await;
         (zone, found, outcome)
     };
-    let mut all = stream::iter(zones).map(one).buffered(AT_ONCE);
+    let mut all = stream::iter(zones).map(one).buffered(CONCURRENCY);
     while let Some((zone, found, outcome)) = all.next().await {
         let error = outcome.err();
         // After a malformed response, discard everything that was read from this zone.

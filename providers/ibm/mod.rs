@@ -97,7 +97,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = at(&format!("https://{region}.iaas.cloud.ibm.com"))?;
     let machines: Vec<reply::Machine> = list(&rest, INSTANCES, "v1/instances").await?;
     if machines.is_empty() {
-        return Err(rest.sees_nothing(
+        return Err(rest.no_visible_machines(
             INSTANCES,
             &format!("it needs the role `Viewer` in {region}"),
         ));

@@ -24,13 +24,13 @@ const TEXT_BYTES_MAX: usize = 512;
 /// Timeout for one request, including retries. It is short because the service responds within
 /// milliseconds or not at all (from a container beyond the hop limit), and the agent soon repeats
 /// the lookup.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requested lifetime of a token in seconds, longer than any lookup.
 const TOKEN_SECONDS: &str = "300";
 
 /// The address that most clouds use.
-const COMMON: &str = "http://169.254.169.254";
+const DEFAULT_ENDPOINT: &str = "http://169.254.169.254";
 
 /// The version of IBM's metadata API.
 const IBM_VERSION: &str = "2025-08-26";
@@ -43,7 +43,7 @@ struct Issued {
 
 /// How requests to a metadata service are authenticated.
 #[derive(Debug, Clone, Copy)]
-enum Pass {
+enum Auth {
     Nothing,
     /// A header with a fixed value, which guards against server-side request forgery.
     Header(&'static str, &'static str),
@@ -52,38 +52,41 @@ enum Pass {
     Token(&'static str, &'static str, &'static str),
 }
 
-const fn service(cloud: Cloud) -> (&'static str, Pass) {
+const fn service(cloud: Cloud) -> (&'static str, Auth) {
     match cloud {
         Cloud::Aws => (
-            COMMON,
-            Pass::Token(
+            DEFAULT_ENDPOINT,
+            Auth::Token(
                 "latest/api/token",
                 "x-aws-ec2-metadata-token-ttl-seconds",
                 "x-aws-ec2-metadata-token",
             ),
         ),
-        Cloud::Azure => (COMMON, Pass::Header("metadata", "true")),
-        Cloud::Google => (COMMON, Pass::Header("metadata-flavor", "Google")),
-        Cloud::Oracle => (COMMON, Pass::Header("authorization", "Bearer Oracle")),
+        Cloud::Azure => (DEFAULT_ENDPOINT, Auth::Header("metadata", "true")),
+        Cloud::Google => (DEFAULT_ENDPOINT, Auth::Header("metadata-flavor", "Google")),
+        Cloud::Oracle => (
+            DEFAULT_ENDPOINT,
+            Auth::Header("authorization", "Bearer Oracle"),
+        ),
         Cloud::Alibaba => (
             "http://100.100.100.200",
-            Pass::Token(
+            Auth::Token(
                 "latest/api/token",
                 "x-aliyun-ecs-metadata-token-ttl-seconds",
                 "x-aliyun-ecs-metadata-token",
             ),
         ),
-        Cloud::Tencent => ("http://metadata.tencentyun.com", Pass::Nothing),
+        Cloud::Tencent => ("http://metadata.tencentyun.com", Auth::Nothing),
         Cloud::Linode => (
-            COMMON,
-            Pass::Token(
+            DEFAULT_ENDPOINT,
+            Auth::Token(
                 "v1/token",
                 "metadata-token-expiry-seconds",
                 "metadata-token",
             ),
         ),
-        Cloud::Scaleway => ("http://169.254.42.42", Pass::Nothing),
-        _ => (COMMON, Pass::Nothing),
+        Cloud::Scaleway => ("http://169.254.42.42", Auth::Nothing),
+        _ => (DEFAULT_ENDPOINT, Auth::Nothing),
     }
 }
 
@@ -97,7 +100,7 @@ pub(crate) struct Metadata<'a> {
 impl<'a> Metadata<'a> {
     /// Creates a client, and fetches a session token if needed. This machine must be in `cloud`.
     pub(crate) async fn open(rest: &Rest<'a>, cloud: Cloud) -> Result<Self, ResolveError> {
-        let (base, pass) = service(cloud);
+        let (base, auth) = service(cloud);
         let rest = rest.at(base)?.direct();
         if cloud == Cloud::Ibm {
             let service = Self { rest, cloud };
@@ -105,10 +108,10 @@ impl<'a> Metadata<'a> {
             let rest = service.rest.with_bearer(&token);
             return Ok(Self { rest, cloud });
         }
-        let Pass::Token(path, lifetime, header) = pass else {
+        let Auth::Token(path, lifetime, header) = auth else {
             return Ok(Self { rest, cloud });
         };
-        let asked = rest.clone().within(PATIENCE);
+        let asked = rest.clone().within(TIMEOUT);
         let call = asked.call(Method::PUT, ASK, path);
         let reply = call.header(lifetime, TOKEN_SECONDS).send().await;
         let reply = reply.map_err(|error| explain(error, cloud))?;
@@ -123,7 +126,7 @@ impl<'a> Metadata<'a> {
         method: Method,
         path: &str,
     ) -> Result<Secret, ResolveError> {
-        let asked = self.rest.clone().within(PATIENCE);
+        let asked = self.rest.clone().within(TIMEOUT);
         let call = asked.call(method, ASK, path).query("version", IBM_VERSION);
         let call = call.header("metadata-flavor", "ibm").body(&json!({}))?;
         let issued: Issued = call
@@ -203,13 +206,13 @@ impl<'a> Metadata<'a> {
 
     async fn ask(&self, path: &str) -> Result<Option<Reply>, ResolveError> {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let asked = self.rest.clone().within(PATIENCE);
+        let asked = self.rest.clone().within(TIMEOUT);
         let mut call = asked.get(ASK, path);
         for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
             call = call.query(name, value);
         }
-        let (_, pass) = service(self.cloud);
-        if let Pass::Header(name, value) = pass {
+        let (_, auth) = service(self.cloud);
+        if let Auth::Header(name, value) = auth {
             call = call.header(name, value);
         }
         if self.cloud == Cloud::Linode {

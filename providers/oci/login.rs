@@ -95,7 +95,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
 /// default one does not exist.
 async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>, ResolveError> {
     let given = lookup.value("config_file");
-    let path = at_home(lookup, given.as_deref().unwrap_or("~/.oci/config"));
+    let path = expand_home(lookup, given.as_deref().unwrap_or("~/.oci/config"));
     let failed = || ResolveError::new(Kind::Credentials, NAME, LOG_IN).with("file", &path);
     let file = match lookup
         .io
@@ -151,7 +151,7 @@ async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<
             "the profile lacks `tenancy`, `user`, `fingerprint` or `key_file`",
         ));
     };
-    let path = at_home(lookup, path);
+    let path = expand_home(lookup, path);
     let file = lookup
         .io
         .files()
@@ -165,7 +165,7 @@ async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<
 }
 
 /// Replaces `~` at the beginning of a path by the home directory.
-fn at_home(lookup: Lookup<'_>, path: &str) -> String {
+fn expand_home(lookup: Lookup<'_>, path: &str) -> String {
     match path.strip_prefix('~') {
         Some(rest) => {
             let home = lookup.io.environment().value("HOME").unwrap_or_default();

@@ -60,10 +60,10 @@ const INSTANCES: &str = "ListInstances";
 
 const ATTACHMENTS: &str = "ListVnicAttachments";
 
-const CARD: &str = "GetVnic";
+const VNIC: &str = "GetVnic";
 
 /// Maximum number of concurrent requests. Some list operations allow only 20 per second.
-const TOGETHER: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The provider `oci`.
 #[derive(Debug)]
@@ -106,10 +106,12 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         return Ok(());
     }
     let path = "vnicAttachments";
-    let cards = all::<reply::Attachment>(&rest, ATTACHMENTS, path, &compartment).await?;
-    let each = found.into_iter().map(|one| addressed(&rest, one, &cards));
+    let attachments = all::<reply::Attachment>(&rest, ATTACHMENTS, path, &compartment).await?;
+    let each = found
+        .into_iter()
+        .map(|one| with_addresses(&rest, one, &attachments));
     let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffer_unordered(TOGETHER);
+    let mut each = stream::iter(each).buffer_unordered(CONCURRENCY);
     while let Some((id, instance)) = each.next().await {
         match instance {
             Ok(instance) => seen.add(instance),
@@ -147,19 +149,19 @@ async fn all<T: DeserializeOwned>(
 
 /// Fetches the addresses of an instance's network interfaces, unless the instance is excluded.
 /// Returns its id with the result.
-async fn addressed(
+async fn with_addresses(
     rest: &Rest<'_>,
     mut instance: Instance,
-    cards: &[reply::Attachment],
+    attachments: &[reply::Attachment],
 ) -> (String, Result<Instance, ResolveError>) {
     let id = instance.id.clone().unwrap_or_default();
     if instance.dropped.is_some() {
         return (id, Ok(instance));
     }
-    for card in cards.iter().filter_map(|card| card.of(&id)) {
-        let path = format!("20160918/vnics/{}", escape(card));
-        match rest.get(CARD, &path).json::<reply::Card>().await {
-            Ok(card) => instance.addresses.extend(card.addresses()),
+    for vnic in attachments.iter().filter_map(|vnic| vnic.of(&id)) {
+        let path = format!("20160918/vnics/{}", escape(vnic));
+        match rest.get(VNIC, &path).json::<reply::Vnic>().await {
+            Ok(vnic) => instance.addresses.extend(vnic.addresses()),
             Err(error) => return (id, Err(error)),
         }
     }

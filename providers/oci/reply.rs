@@ -39,7 +39,7 @@ pub(super) struct Attachment {
 /// A virtual network interface.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Card {
+pub(super) struct Vnic {
     is_primary: Option<bool>,
     private_ip: Option<IpAddr>,
     public_ip: Option<IpAddr>,
@@ -103,7 +103,7 @@ impl Attachment {
     }
 }
 
-impl Card {
+impl Vnic {
     /// The addresses of the network interface. Those of a secondary interface are used only if
     /// `network=` selects them.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {

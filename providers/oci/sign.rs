@@ -93,7 +93,7 @@ impl Rsa {
             .key
             .sign(padding, &SystemRandom::new(), text.as_bytes(), &mut bytes);
         signed.map_or_else(
-            |_no_chance| String::new(),
+            |_rng_failed| String::new(),
             |()| BASE64_STANDARD.encode(&bytes),
         )
     }

@@ -49,7 +49,7 @@ const ADDRESSES: &str = "list addresses of a guest";
 const PORT: u16 = 8006;
 
 /// Maximum number of concurrent requests. By default a node handles three and queues the rest.
-const TOGETHER: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The provider `proxmox`.
 #[derive(Debug)]
@@ -108,15 +108,15 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let list: reply::Data<Vec<reply::Guest>> = call.query("type", "vm").json().await?;
     if list.data.is_empty() {
         let hint = "give `VM.Audit` to the token itself, not only to its user";
-        return Err(rest.sees_nothing(GUESTS, hint));
+        return Err(rest.no_visible_machines(GUESTS, hint));
     }
     let tag = lookup.query.value("tag_name").unwrap_or_default();
     let each = list
         .data
         .into_iter()
-        .map(|guest| addressed(&rest, guest, tag));
+        .map(|guest| with_addresses(&rest, guest, tag));
     let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffer_unordered(TOGETHER);
+    let mut each = stream::iter(each).buffer_unordered(CONCURRENCY);
     while let Some((id, instance)) = each.next().await {
         match instance {
             Ok(instance) => seen.add(instance),
@@ -128,7 +128,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// Fetches a guest's addresses, unless the guest is excluded. Returns its id with the result.
-async fn addressed(
+async fn with_addresses(
     rest: &Rest<'_>,
     guest: reply::Guest,
     tag: &str,

@@ -51,7 +51,7 @@ struct Ip {
 
 /// Prefixes of interfaces that belong to containers within the guest. Their addresses cannot be
 /// reached from outside.
-const INNER: &[&str] = &[
+const CONTAINER_PREFIXES: &[&str] = &[
     "br-", "cali", "cilium", "cni", "docker", "flannel", "veth", "virbr",
 ];
 
@@ -111,10 +111,12 @@ impl Guest {
 impl Interface {
     /// The interface's addresses that can be reached from outside.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
-        let is_inner = INNER.iter().any(|name| self.name.starts_with(name));
-        let told = self.ip_addresses.into_iter().flatten();
-        let told = told.map(|ip| ip.ip_address);
-        let all = told.chain(self.inet).chain(self.inet6);
+        let is_inner = CONTAINER_PREFIXES
+            .iter()
+            .any(|name| self.name.starts_with(name));
+        let reported = self.ip_addresses.into_iter().flatten();
+        let reported = reported.map(|ip| ip.ip_address);
+        let all = reported.chain(self.inet).chain(self.inet6);
         let ips = all.filter_map(|text| text.split('/').next()?.parse().ok());
         let ips = ips.filter(move |ip| !is_inner && is_reachable(ip));
         let name = self.name;

@@ -16,11 +16,11 @@ use crate::{Kind, ResolveError};
 const ATTEMPTS_MAX: u32 = 6;
 
 /// Initial backoff, doubled with each attempt. The actual delay is a random 50 to 100 % of it.
-const PAUSE_FIRST: Duration = Duration::from_millis(250);
+const BACKOFF_INITIAL: Duration = Duration::from_millis(250);
 
 /// Cap on the exponential backoff. It is low because the lookup timeout is short. A delay that the
 /// API requests may be longer.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// Initial upper bound of the random delay that is added after a throttled response, on top of the
 /// delay that the API requests. The bound doubles with each attempt.
@@ -29,47 +29,47 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// and they are throttled again if they retry faster than 20 per second. In 20,000 simulated
 /// starts, the share of agents that needed a fifth call was 1.7 % with 6 s, 0.3 % with 7 s, and
 /// zero with 8 s or more. The extra 2 s are a margin for slow machines.
-const SPREAD_FIRST: Duration = Duration::from_secs(10);
+const JITTER_INITIAL: Duration = Duration::from_secs(10);
 
 /// The timeout of one attempt is the lookup timeout divided by this number, which leaves time to
 /// retry an attempt that hangs.
-const TRIES_IN_DEADLINE: u32 = 3;
+const ATTEMPT_TIMEOUT_DIVISOR: u32 = 3;
 
 /// Maximum number of redirects followed in one attempt.
 const REDIRECTS_MAX: usize = 3;
 
 /// A failed attempt that may be retried.
-struct Setback {
+struct TransientFailure {
     error: ResolveError,
     /// The retry delay that the API requested, if any.
     pause: Option<Duration>,
 }
 
 /// Sends the call, and retries transient failures until the attempts or the time run out.
-pub(super) async fn until_settled(call: &Call<'_>) -> Result<Reply, ResolveError> {
+pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError> {
     let clock = call.rest.lookup.io.clock();
     let mut attempt = 0;
     loop {
         attempt += 1;
-        let setback = match once(call).await {
+        let failure = match once(call).await {
             Ok(outcome) => return outcome,
-            Err(setback) => setback,
+            Err(failure) => failure,
         };
         let left = call.rest.until.saturating_sub(clock.elapsed());
-        let pause = setback.pause(attempt, left, clock.chance());
+        let pause = failure.pause(attempt, left, clock.chance());
         if attempt >= ATTEMPTS_MAX || pause >= left {
-            return Err(setback.error.with("tries", &attempt.to_string()));
+            return Err(failure.error.with("tries", &attempt.to_string()));
         }
         clock.sleep(pause).await;
     }
 }
 
-impl Setback {
+impl TransientFailure {
     /// Returns the delay before the next attempt, which is never shorter than the API requested.
     /// `left` is the time until the deadline, and `chance` is a random number from 0 to 1.
     fn pause(&self, attempt: u32, left: Duration, chance: f64) -> Duration {
         let chance = chance.clamp(0.0, 1.0);
-        let own = doubled(PAUSE_FIRST, attempt).min(PAUSE_MAX);
+        let own = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
         let least = self
             .pause
             .unwrap_or_else(|| own.mul_f64(0.5 + chance / 2.0));
@@ -78,7 +78,7 @@ impl Setback {
         }
         // Half of the remaining time is reserved for the attempts themselves.
         let room = left.saturating_sub(least) / 2;
-        let spread = doubled(SPREAD_FIRST, attempt).min(room);
+        let spread = doubled(JITTER_INITIAL, attempt).min(room);
         least.saturating_add(spread.mul_f64(chance))
     }
 }
@@ -88,12 +88,12 @@ fn doubled(first: Duration, attempt: u32) -> Duration {
 }
 
 /// Makes one attempt. The inner result is final; the outer error may be retried.
-async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, Setback> {
+async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientFailure> {
     let lookup = call.rest.lookup;
     let left = call.rest.until.saturating_sub(lookup.io.clock().elapsed());
-    let time = left.min(lookup.limits.deadline / TRIES_IN_DEADLINE);
-    let without_pause = |error| Setback { error, pause: None };
-    let reply = match tokio::time::timeout(time, redirected(call)).await {
+    let time = left.min(lookup.limits.deadline / ATTEMPT_TIMEOUT_DIVISOR);
+    let without_pause = |error| TransientFailure { error, pause: None };
+    let reply = match tokio::time::timeout(time, follow_redirects(call)).await {
         Err(_elapsed) => {
             let error = call.rest.error(Kind::Timeout, call.operation);
             return Err(without_pause(
@@ -106,7 +106,7 @@ async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, Setback> {
     };
     match (call.rest.judge)(&reply).filter(|kind| is_transient(*kind)) {
         None => Ok(Ok(reply)),
-        Some(kind) => Err(Setback {
+        Some(kind) => Err(TransientFailure {
             error: call.refused(kind, &reply),
             pause: pause(&reply, lookup.io.clock().now()),
         }),
@@ -115,7 +115,7 @@ async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, Setback> {
 
 /// Sends the request, following same-origin redirects for GET and HEAD. The flag returned with an
 /// error is `true` if the request may be retried.
-async fn redirected(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
+async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
     let mut url = call.url.clone();
     for _redirect in 0..=REDIRECTS_MAX {
         let sent = call.rest.lookup.io.http().send(request(call, url.clone()));
@@ -130,16 +130,19 @@ async fn redirected(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
             Some(next) => next,
             None => {
                 return Err((
-                    astray(call, reply.status, "a redirect to another server"),
+                    redirect_error(call, reply.status, "a redirect to another server"),
                     false,
                 ));
             }
         };
     }
-    Err((astray(call, 302, "one redirect after another"), false))
+    Err((
+        redirect_error(call, 302, "one redirect after another"),
+        false,
+    ))
 }
 
-fn astray(call: &Call<'_>, status: u16, what: &str) -> ResolveError {
+fn redirect_error(call: &Call<'_>, status: u16, what: &str) -> ResolveError {
     let error = call.rest.error(Kind::Answer, call.operation);
     error
         .with("status", &status.to_string())
@@ -164,7 +167,7 @@ fn request(call: &Call<'_>, url: Url) -> Request {
 
 /// Converts a transport error, and returns whether the request may be retried.
 fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
-    let (kind, may_help) = match error {
+    let (kind, is_retryable) = match error {
         HttpError::Connect { .. } | HttpError::Broken { .. } => (Kind::Unavailable, true),
         HttpError::Cut { .. } => (Kind::Answer, true),
         HttpError::TooLarge { .. } => (Kind::Answer, false),
@@ -174,5 +177,5 @@ fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
         HttpError::Shut => (Kind::Internal, false),
     };
     let failed = call.rest.error(kind, call.operation);
-    (failed.with_source(error), may_help)
+    (failed.with_source(error), is_retryable)
 }

@@ -187,7 +187,7 @@ impl<'r> Call<'r> {
     /// # Cancel safety
     /// Dropping the future closes the connection.
     pub async fn exchange(&self) -> Result<Reply, ResolveError> {
-        let reply = Box::pin(attempt::until_settled(self)).await?;
+        let reply = Box::pin(attempt::with_retries(self)).await?;
         let Some(time) = self.corrected_time(&reply) else {
             return Ok(reply);
         };
@@ -195,7 +195,7 @@ impl<'r> Call<'r> {
             signed_at: Some(time),
             ..self.clone()
         };
-        Box::pin(attempt::until_settled(&again)).await
+        Box::pin(attempt::with_retries(&again)).await
     }
 
     /// Returns the server's time if the server rejected a signed request and the local clock is off

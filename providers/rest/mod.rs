@@ -256,7 +256,7 @@ impl<'a> Rest<'a> {
 
     /// The error to return when even an unfiltered machine list is empty. Some APIs silently omit
     /// machines that the token may not read, so this points to a missing permission.
-    pub(crate) fn sees_nothing(&self, operation: &'static str, hint: &str) -> ResolveError {
+    pub(crate) fn no_visible_machines(&self, operation: &'static str, hint: &str) -> ResolveError {
         let error = self.error(Kind::Denied, operation);
         error
             .with("cause", "the token sees no machine at all")

@@ -104,11 +104,11 @@ const MESSAGES: &[&str] = &[
 ];
 
 /// Maximum number of bytes of an error body that are searched for an XML element.
-const REFUSAL_BYTES_MAX: usize = 16 << 10;
+const ERROR_BYTES_MAX: usize = 16 << 10;
 
 /// The text of the first XML element with this name and without attributes.
 pub(crate) fn element<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
-    let body = body.get(..REFUSAL_BYTES_MAX).unwrap_or(body);
+    let body = body.get(..ERROR_BYTES_MAX).unwrap_or(body);
     let text = std::str::from_utf8(body).ok()?;
     let (_, after) = text.split_once(&format!("<{name}>"))?;
     let (inner, _) = after.split_once(&format!("</{name}>"))?;

@@ -27,7 +27,7 @@ pub(super) const KEYS: &[Key] = &[
 ];
 
 /// The default zone of go-discover.
-pub(super) const FIRST: &str = "fr-par-1";
+pub(super) const DEFAULT_ZONE: &str = "fr-par-1";
 
 /// The regions with their number of zones (scaleway-sdk-go, `scw/locality.go`, read 2026). Newer
 /// ones can be selected by `zone`.

@@ -107,11 +107,11 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 /// `SCW_DEFAULT_REGION`, else go-discover's default.
 async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
-    let told = keys::zones(
+    let configured = keys::zones(
         lookup.value("zone").as_deref(),
         lookup.query.value("region"),
     );
-    if let Some(zones) = told {
+    if let Some(zones) = configured {
         return Ok(zones);
     }
     let (zones, origin) = match machine::inside(rest, Cloud::Scaleway).await? {
@@ -122,7 +122,10 @@ async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
         }
         None => match keys::zones(None, lookup.value("region").as_deref()) {
             Some(zones) => (zones, "from SCW_DEFAULT_REGION"),
-            None => (vec![keys::FIRST.to_owned()], "as no `region` is given"),
+            None => (
+                vec![keys::DEFAULT_ZONE.to_owned()],
+                "as no `region` is given",
+            ),
         },
     };
     lookup

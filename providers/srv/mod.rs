@@ -134,7 +134,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     if is_names(lookup.query) {
         for Service { host, instance } in services {
-            let known = whole(lookup, &host).map(|host| vec![host]);
+            let known = parse_target(lookup, &host).map(|host| vec![host]);
             add(&host, instance, known, seen);
         }
     } else {
@@ -178,7 +178,7 @@ async fn resolve(lookup: Lookup<'_>, services: Vec<Service>, seen: &mut Seen) {
 }
 
 async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
-    Ok(match whole(lookup, host)? {
+    Ok(match parse_target(lookup, host)? {
         Host::Ip(ip) => Known {
             ips: vec![ip],
             ..Known::default()
@@ -189,7 +189,7 @@ async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
 
 /// Parses an SRV target. Targets are fully qualified, so a trailing dot is added to bypass the
 /// search list. An IP address is accepted too, although the RFC forbids it.
-fn whole(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
+fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
     match place::parse(host) {
         Ok((Host::Ip(ip), None)) => Ok(Host::Ip(ip)),
         Ok((Host::Name(name), None)) => Ok(Host::Name(format!("{name}."))),

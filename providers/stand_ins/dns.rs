@@ -8,7 +8,7 @@ use quorate_providers::{
     Dns as _, DnsError, Kind, Question, RecordData, RecordKind, Retry, SystemDns,
 };
 
-use crate::{Place, Program, ask, gaps, program, shown};
+use crate::{Program, Sandbox, ask, gaps, program, shown};
 
 /// Number of records for one name. They do not fit into a UDP response, which forces a retry over
 /// TCP.
@@ -38,15 +38,15 @@ _none._tcp   IN SRV 0 0 0 .
 struct Bind {
     // Declared first, so that it is stopped before its directory is removed.
     _program: Program,
-    _place: Place,
+    _sandbox: Sandbox,
     at: SocketAddrV4,
 }
 
 impl Bind {
     async fn start() -> Option<Self> {
         let path = program("named")?;
-        let place = Place::at_home();
-        let at = place.port();
+        let sandbox = Sandbox::on_localhost();
+        let at = sandbox.port();
         let mut zone = ZONE.to_owned();
         for n in 1..=MANY {
             writeln!(zone, "many 30 IN A 10.9.0.{n}").unwrap();
@@ -58,7 +58,7 @@ impl Bind {
             .unwrap();
             writeln!(zone, "m{n} 30 IN A 10.9.1.{n}").unwrap();
         }
-        place.write("peers.zone", &zone);
+        sandbox.write("peers.zone", &zone);
         let conf = format!(
             r#"options {{
                 directory "{folder}"; pid-file none; session-keyfile none;
@@ -70,16 +70,16 @@ impl Bind {
             zone "secret.test" {{ type primary; file "peers.zone"; allow-query {{ none; }}; }};
             zone "broken.test" {{ type primary; file "absent.zone"; }};
             "#,
-            folder = place.text(""),
+            folder = sandbox.text(""),
             ip = at.ip(),
             port = at.port(),
         );
-        let conf = place.write("named.conf", &conf);
+        let conf = sandbox.write("named.conf", &conf);
         let args = ["-g", "-c", &conf].map(str::to_owned);
-        let answers = || async move { records(at, "ns.peers.test.", RecordKind::A).await.is_ok() };
-        let program = Program::start(&path, &place, &args, answers).await;
+        let is_ready = || async move { records(at, "ns.peers.test.", RecordKind::A).await.is_ok() };
+        let program = Program::start(&path, &sandbox, &args, is_ready).await;
         Some(Self {
-            _place: place,
+            _sandbox: sandbox,
             _program: program,
             at,
         })

@@ -17,7 +17,7 @@ use quorate_providers::{
 };
 use tokio::net::TcpListener;
 
-use crate::{Place, Program, client, gaps, program, shown};
+use crate::{Program, Sandbox, client, gaps, program, shown};
 
 /// The number of reservations, each with one instance, and how many are on a page. The 1,000 per
 /// page that `aws` requests would take moto minutes to create.
@@ -28,7 +28,7 @@ const PAGE: usize = 10;
 struct Moto {
     // Declared first, so that it is stopped before its directory is removed.
     _program: Program,
-    _place: Place,
+    _sandbox: Sandbox,
     at: SocketAddrV4,
     client: reqwest::Client,
 }
@@ -36,18 +36,18 @@ struct Moto {
 impl Moto {
     async fn start() -> Option<Self> {
         let path = program("moto_server")?;
-        let place = Place::new();
-        let at = place.port();
+        let sandbox = Sandbox::new();
+        let at = sandbox.port();
         let (ip, port) = (at.ip().to_string(), at.port().to_string());
         let args = ["-H", &ip, "-p", &port].map(str::to_owned);
         let client = client(None);
-        let answers = || {
+        let is_ready = || {
             let reply = client.get(format!("http://{at}/moto-api/")).send();
             async move { reply.await.is_ok_and(|reply| reply.status() == 200) }
         };
-        let program = Program::start(&path, &place, &args, answers).await;
+        let program = Program::start(&path, &sandbox, &args, is_ready).await;
         Some(Self {
-            _place: place,
+            _sandbox: sandbox,
             _program: program,
             at,
             client,
@@ -157,7 +157,7 @@ async fn smaller_pages(moto: &Moto) -> (String, Arc<AtomicUsize>) {
     let (client, url) = (moto.client.clone(), format!("http://{}/", moto.at));
     let count = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&count);
-    let hand_on = move |headers: HeaderMap, form: String| {
+    let forward = move |headers: HeaderMap, form: String| {
         counter.fetch_add(1, Ordering::Relaxed);
         assert!(form.contains("MaxResults=1000"), "{form}");
         let form = form.replace("MaxResults=1000", &format!("MaxResults={PAGE}"));
@@ -171,7 +171,7 @@ async fn smaller_pages(moto: &Moto) -> (String, Arc<AtomicUsize>) {
     };
     let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = tcp.local_addr().unwrap();
-    let app = Router::new().route("/", post(hand_on));
+    let app = Router::new().route("/", post(forward));
     tokio::spawn(async move { axum::serve(tcp, app).await.unwrap() });
     (format!("http://{at}"), count)
 }

@@ -7,7 +7,7 @@ use std::net::SocketAddrV4;
 use quorate_providers::Contact;
 use serde_json::Value;
 
-use crate::{Place, Program, ask, client, eventually, program, shown};
+use crate::{Program, Sandbox, ask, client, eventually, program, shown};
 
 /// Typical target groups.
 const GROUPS: &str = r#"[
@@ -16,19 +16,19 @@ const GROUPS: &str = r#"[
     {"targets": [], "labels": {"role": "nobody"}}
 ]"#;
 
-const CALM: &str = r#"[{"targets": ["10.0.0.9:8301"], "labels": {}}]"#;
+const SINGLE_TARGET: &str = r#"[{"targets": ["10.0.0.9:8301"], "labels": {}}]"#;
 
 /// Starts the server with its files.
-async fn server(path: &std::path::Path, place: &Place) -> (Program, SocketAddrV4) {
-    std::fs::create_dir(place.path("lists")).unwrap();
-    place.write("lists/peers.json", GROUPS);
-    std::fs::create_dir(place.path("lists/other")).unwrap();
-    place.write("lists/other/calm.json", CALM);
-    std::fs::create_dir(place.path("lists/none")).unwrap();
-    let at = place.port();
+async fn server(path: &std::path::Path, sandbox: &Sandbox) -> (Program, SocketAddrV4) {
+    std::fs::create_dir(sandbox.path("lists")).unwrap();
+    sandbox.write("lists/peers.json", GROUPS);
+    std::fs::create_dir(sandbox.path("lists/other")).unwrap();
+    sandbox.write("lists/other/calm.json", SINGLE_TARGET);
+    std::fs::create_dir(sandbox.path("lists/none")).unwrap();
+    let at = sandbox.port();
     let (ip, port) = (at.ip().to_string(), at.port().to_string());
-    let lists = place.text("lists");
-    let cache = place.text("");
+    let lists = sandbox.text("lists");
+    let cache = sandbox.text("");
     let serve = [
         "serve",
         "--host",
@@ -46,7 +46,7 @@ async fn server(path: &std::path::Path, place: &Place) -> (Program, SocketAddrV4
         .collect();
     let client = client(None);
     // Until the server has read its files in the background, it responds with an error.
-    let answers = || {
+    let is_ready = || {
         let client = client.clone();
         async move {
             for path in ["targets", "targets/other", "targets/none"] {
@@ -58,7 +58,7 @@ async fn server(path: &std::path::Path, place: &Place) -> (Program, SocketAddrV4
             true
         }
     };
-    (Program::start(path, place, &args, answers).await, at)
+    (Program::start(path, sandbox, &args, is_ready).await, at)
 }
 
 #[tokio::test]
@@ -66,8 +66,8 @@ async fn a_server_of_http_sd_gives_what_prometheus_reads_from_it() {
     let Some(path) = program("prometheus-http-sd") else {
         return;
     };
-    let place = Place::new();
-    let (_server, at) = server(&path, &place).await;
+    let sandbox = Sandbox::new();
+    let (_server, at) = server(&path, &sandbox).await;
     let list = |path: &str| format!("provider=http url=http://{at}/{path}");
     let all = ask(&list("targets")).await.unwrap();
     let wanted = [
@@ -89,7 +89,7 @@ async fn a_server_of_http_sd_gives_what_prometheus_reads_from_it() {
     }
 
     if let Some(path) = program("prometheus") {
-        let read = prometheus(&path, &place, at, wanted.len()).await;
+        let read = prometheus(&path, &sandbox, at, wanted.len()).await;
         assert_eq!(read, labelled(&all.contacts));
     }
 }
@@ -105,7 +105,7 @@ fn labelled(contacts: &[Contact]) -> Labelled {
 /// The targets that Prometheus reads from the server, once there are `many` of them.
 async fn prometheus(
     path: &std::path::Path,
-    place: &Place,
+    sandbox: &Sandbox,
     from: SocketAddrV4,
     many: usize,
 ) -> Labelled {
@@ -114,11 +114,11 @@ async fn prometheus(
     let config = format!(
         "scrape_configs:\n  - job_name: peers\n    http_sd_configs: [{{url: 'http://{from}/targets'}}]\n    relabel_configs: [{{action: drop}}]\n"
     );
-    let config = place.write("prometheus.yml", &config);
-    let at = place.port();
+    let config = sandbox.write("prometheus.yml", &config);
+    let at = sandbox.port();
     let args = [
         format!("--config.file={config}"),
-        format!("--storage.tsdb.path={}", place.text("tsdb")),
+        format!("--storage.tsdb.path={}", sandbox.text("tsdb")),
         format!("--web.listen-address={at}"),
     ];
     let client = client(None);
@@ -133,7 +133,7 @@ async fn prometheus(
             (targets.len() == many).then_some(targets)
         }
     };
-    let _program = Program::start(path, place, &args, || async { ask().await.is_some() }).await;
+    let _program = Program::start(path, sandbox, &args, || async { ask().await.is_some() }).await;
     let targets = eventually("the targets are there", ask).await;
     let one = |target: &Value| {
         let all = target["discoveredLabels"].as_object().unwrap().clone();

@@ -24,7 +24,7 @@ mod kubernetes;
 mod program;
 
 use eventually::{PATIENCE, eventually};
-use program::{Place, Program, program};
+use program::{Program, Sandbox, program};
 use quorate_providers::{Answer, Io, Query, ResolveError, resolve};
 
 /// Resolves a string with the real network of this machine.

@@ -16,7 +16,7 @@ const FOLDER: &str = "QUORATE_STAND_INS";
 /// How many log lines a failed test shows.
 const LINES: usize = 20;
 
-static PLACES: AtomicU8 = AtomicU8::new(0);
+static SANDBOXES: AtomicU8 = AtomicU8::new(0);
 
 /// Returns the path of an installed program. If it is missing, prints that the test is skipped.
 pub(crate) fn program(name: &str) -> Option<PathBuf> {
@@ -40,24 +40,24 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
 /// The address is computed from the process id and a counter, so that no other process can take a
 /// port between the check that it is free and the program's start.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Sandbox {
     ip: Ipv4Addr,
     folder: TempDir,
 }
 
-impl Place {
+impl Sandbox {
     pub(crate) fn new() -> Self {
         let process = u8::try_from(std::process::id() % 90).unwrap();
-        let place = PLACES.fetch_add(1, Ordering::Relaxed);
+        let sandbox = SANDBOXES.fetch_add(1, Ordering::Relaxed);
         Self {
             // Agents in other tests use 127.100 and above.
-            ip: Ipv4Addr::new(127, process + 2, place, 1),
+            ip: Ipv4Addr::new(127, process + 2, sandbox, 1),
             folder: folder(),
         }
     }
 
     /// Uses 127.0.0.1, for programs that listen only on configured addresses.
-    pub(crate) fn at_home() -> Self {
+    pub(crate) fn on_localhost() -> Self {
         let (ip, folder) = (Ipv4Addr::LOCALHOST, folder());
         Self { ip, folder }
     }
@@ -111,38 +111,38 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Starts a program, and waits until the readiness check `answers` returns `true`.
+    /// Starts a program, and waits until the readiness check `is_ready` returns `true`.
     pub(crate) async fn start<F>(
         path: &Path,
-        place: &Place,
+        sandbox: &Sandbox,
         args: &[String],
-        answers: impl FnMut() -> F,
+        is_ready: impl FnMut() -> F,
     ) -> Self
     where
         F: Future<Output = bool>,
     {
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-        let log = place.path(&format!("{name}.log"));
+        let log = sandbox.path(&format!("{name}.log"));
         let file = File::create(&log).unwrap();
         let child = Command::new(path)
             .args(args)
-            .current_dir(place.path(""))
+            .current_dir(sandbox.path(""))
             .stdin(Stdio::null())
             .stdout(file.try_clone().unwrap())
             .stderr(file)
             .spawn()
             .unwrap();
         let mut program = Self { name, child, log };
-        program.wait(answers).await;
+        program.wait(is_ready).await;
         program
     }
 
-    async fn wait<F: Future<Output = bool>>(&mut self, mut answers: impl FnMut() -> F) {
+    async fn wait<F: Future<Output = bool>>(&mut self, mut is_ready: impl FnMut() -> F) {
         let what = format!("{} answers", self.name);
         let Self { name, child, .. } = self;
         let ready = eventually(&what, || {
             let ended = child.try_wait().unwrap();
-            let answer = answers();
+            let answer = is_ready();
             async move {
                 match ended {
                     Some(status) => Some(Err(status)),

@@ -40,7 +40,7 @@ const ENDPOINT: &str = "https://api.upcloud.com";
 const OPERATION: &str = "list servers";
 
 /// Maximum number of concurrent requests, enough to query a cluster's servers in one round trip.
-const TOGETHER: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The provider `upcloud`.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let list: reply::List = rest.get(OPERATION, "1.3/server").json().await?;
     let servers = list.servers.server;
     if servers.is_empty() {
-        return Err(rest.sees_nothing(OPERATION, "give its account access to the servers"));
+        return Err(rest.no_visible_machines(OPERATION, "give its account access to the servers"));
     }
     let members = group::members(
         &rest,
@@ -91,10 +91,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     )?;
     let each = servers.into_iter().map(|server| {
         let instance = group::tagged(lookup.query, server.instance(lookup.query.value("zone")));
-        addressed(&rest, group::within(members.as_deref(), instance))
+        with_addresses(&rest, group::within(members.as_deref(), instance))
     });
     let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffered(TOGETHER);
+    let mut each = stream::iter(each).buffered(CONCURRENCY);
     while let Some((id, instance)) = each.next().await {
         match instance {
             Ok(instance) => seen.add(instance),
@@ -105,7 +105,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// Fetches a server's addresses, unless the server is excluded. Returns its id with the result.
-async fn addressed(
+async fn with_addresses(
     rest: &Rest<'_>,
     instance: Instance,
 ) -> (String, Result<Instance, ResolveError>) {

@@ -39,10 +39,10 @@ const MACHINES: &str = "list virtual machines";
 const GUEST: &str = "list addresses of a guest";
 
 /// Maximum number of concurrent requests, well below the few hundred sessions that vCenter handles.
-const TOGETHER: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// Maximum number of machines per list request. Each id adds about ten characters to the URL.
-const AT_ONCE: usize = 100;
+const BATCH_SIZE: usize = 100;
 
 /// The provider `vsphere`.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let tagged: Vec<reply::Tagged> = call.body(&json!({"tag_ids": [tag]}))?.json().await?;
     let ids = reply::machines(tagged);
     let mut found = Vec::new();
-    for some in ids.chunks(AT_ONCE) {
+    for some in ids.chunks(BATCH_SIZE) {
         let mut call = rest.get(MACHINES, "api/vcenter/vm");
         for id in some {
             call = call.query("vms", id);
@@ -114,9 +114,11 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
             seen.gap(format!("machine {id}"), error.with("cause", why));
         }
     }
-    let each = found.into_iter().map(|machine| addressed(rest, machine));
+    let each = found
+        .into_iter()
+        .map(|machine| with_addresses(rest, machine));
     let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffer_unordered(TOGETHER);
+    let mut each = stream::iter(each).buffer_unordered(CONCURRENCY);
     while let Some((id, instance)) = each.next().await {
         match instance {
             Ok(instance) => seen.add(instance),
@@ -128,7 +130,7 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// Fetches a machine's addresses if it is running. Returns its id with the result.
-async fn addressed(
+async fn with_addresses(
     rest: &Rest<'_>,
     machine: reply::Machine,
 ) -> (String, Result<Instance, ResolveError>) {

@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{NAME, TOGETHER};
+use super::{CONCURRENCY, NAME};
 use crate::{Kind, Lookup, ResolveError, Rest, Secret, escape, time};
 
 const LOG_IN: &str = "log in";
@@ -18,7 +18,7 @@ const CATEGORY: &str = "find the category";
 const TAG: &str = "find the tag";
 
 /// Timeout for logging out. A session that is left open expires by itself.
-const CLOSE: Duration = Duration::from_secs(2);
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Deserialize)]
 struct Named {
@@ -45,7 +45,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
 
 /// Closes a session.
 pub(super) async fn close(rest: &Rest<'_>) {
-    let rest = rest.clone().within(CLOSE);
+    let rest = rest.clone().within(LOGOUT_TIMEOUT);
     let call = rest.call(Method::DELETE, "log out", "api/session");
     // The result of the lookup is valid even if this fails.
     drop(call.exchange().await);
@@ -78,7 +78,7 @@ async fn named(
         named.map(|named| (id, named.name))
     };
     let asked: Vec<_> = ids.into_iter().map(ask).collect();
-    let mut asked = stream::iter(asked).buffer_unordered(TOGETHER);
+    let mut asked = stream::iter(asked).buffer_unordered(CONCURRENCY);
     while let Some(found) = asked.next().await {
         let (id, name) = found?;
         if name == wanted {

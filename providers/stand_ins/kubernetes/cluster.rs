@@ -9,7 +9,7 @@ use quorate_providers::{
 };
 use serde_json::{Value, json};
 
-use crate::{Place, Program, client, program};
+use crate::{Program, Sandbox, client, program};
 
 /// Tokens and their users, in the API server's format: the first may do everything, the second may
 /// list pods and slices in the namespace `peers`, the third nothing.
@@ -19,7 +19,7 @@ const TOKENS: &str = "all-token,all,1,system:masters\nlist-token,list,2\nno-toke
 pub(super) struct Cluster {
     /// The programs are stopped in this order, and before their directory is removed.
     _programs: [Program; 2],
-    pub(super) place: Place,
+    pub(super) sandbox: Sandbox,
     pub(super) at: SocketAddrV4,
     pub(super) roots_pem: Vec<u8>,
     pub(super) client: reqwest::Client,
@@ -28,14 +28,14 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) async fn start() -> Option<Self> {
         let (etcd, api) = (program("etcd")?, program("kube-apiserver")?);
-        let place = Place::new();
-        let (store, store_at) = start_store(&etcd, &place).await;
-        let at = place.port();
-        let server = start_api(&api, &place, store_at, at).await;
-        let roots_pem = std::fs::read(place.path("certificates/apiserver.crt")).unwrap();
+        let sandbox = Sandbox::new();
+        let (store, store_at) = start_store(&etcd, &sandbox).await;
+        let at = sandbox.port();
+        let server = start_api(&api, &sandbox, store_at, at).await;
+        let roots_pem = std::fs::read(sandbox.path("certificates/apiserver.crt")).unwrap();
         let client = client(Some(&roots_pem));
         let cluster = Self {
-            place,
+            sandbox,
             _programs: [server, store],
             at,
             roots_pem,
@@ -104,7 +104,7 @@ impl Cluster {
     }
 
     pub(super) fn string(&self, who: &str, keys: &str) -> String {
-        let roots = self.place.text("certificates/apiserver.crt");
+        let roots = self.sandbox.text("certificates/apiserver.crt");
         format!(
             "provider=k8s endpoint=https://{} ca_file={roots} token={who}-token namespace=peers {keys}",
             self.at
@@ -119,10 +119,10 @@ impl Cluster {
     }
 }
 
-async fn start_store(path: &Path, place: &Place) -> (Program, SocketAddrV4) {
-    let (at, peers) = (place.port(), place.port());
+async fn start_store(path: &Path, sandbox: &Sandbox) -> (Program, SocketAddrV4) {
+    let (at, peers) = (sandbox.port(), sandbox.port());
     let args = [
-        format!("--data-dir={}", place.text("store")),
+        format!("--data-dir={}", sandbox.text("store")),
         format!("--listen-client-urls=http://{at}"),
         format!("--advertise-client-urls=http://{at}"),
         format!("--listen-peer-urls=http://{peers}"),
@@ -130,15 +130,20 @@ async fn start_store(path: &Path, place: &Place) -> (Program, SocketAddrV4) {
         format!("--initial-cluster=default=http://{peers}"),
     ];
     let client = client(None);
-    let answers = || {
+    let is_ready = || {
         let reply = client.get(format!("http://{at}/health")).send();
         async move { reply.await.is_ok_and(|reply| reply.status() == 200) }
     };
-    (Program::start(path, place, &args, answers).await, at)
+    (Program::start(path, sandbox, &args, is_ready).await, at)
 }
 
-async fn start_api(path: &Path, place: &Place, store: SocketAddrV4, at: SocketAddrV4) -> Program {
-    let certificates = place.text("certificates");
+async fn start_api(
+    path: &Path,
+    sandbox: &Sandbox,
+    store: SocketAddrV4,
+    at: SocketAddrV4,
+) -> Program {
+    let certificates = sandbox.text("certificates");
     // The key file beside the program signs the tokens of service accounts.
     let key = path.with_extension("key").to_str().unwrap().to_owned();
     let args = [
@@ -149,7 +154,7 @@ async fn start_api(path: &Path, place: &Place, store: SocketAddrV4, at: SocketAd
         "--advertise-address=192.0.2.1".to_owned(),
         "--endpoint-reconciler-type=none".to_owned(),
         format!("--cert-dir={certificates}"),
-        format!("--token-auth-file={}", place.write("tokens.csv", TOKENS)),
+        format!("--token-auth-file={}", sandbox.write("tokens.csv", TOKENS)),
         "--authorization-mode=RBAC".to_owned(),
         "--disable-admission-plugins=ServiceAccount".to_owned(),
         format!("--service-account-key-file={key}"),
@@ -157,8 +162,8 @@ async fn start_api(path: &Path, place: &Place, store: SocketAddrV4, at: SocketAd
         "--service-account-issuer=https://kubernetes.default.svc".to_owned(),
         "--service-cluster-ip-range=10.96.0.0/16".to_owned(),
     ];
-    let roots = place.path("certificates/apiserver.crt");
-    let answers = || {
+    let roots = sandbox.path("certificates/apiserver.crt");
+    let is_ready = || {
         let roots_pem = std::fs::read(&roots).ok();
         async move {
             let Some(roots_pem) = roots_pem else {
@@ -168,7 +173,7 @@ async fn start_api(path: &Path, place: &Place, store: SocketAddrV4, at: SocketAd
             ready.send().await.is_ok_and(|reply| reply.status() == 200)
         }
     };
-    Program::start(path, place, &args, answers).await
+    Program::start(path, sandbox, &args, is_ready).await
 }
 
 /// Merges the fields of one object into another, recursively.

@@ -17,7 +17,7 @@ const MANY: u16 = 520;
 
 /// Pods in every state. The matching ones have the addresses 10.1.0.1, 10.1.0.2 with a second
 /// address, and 10.1.0.3, which is not ready.
-async fn sorts(cluster: &Cluster) {
+async fn create_pods(cluster: &Cluster) {
     let none = || json!({});
     cluster.pod("one", none(), running("10.1.0.1")).await;
     let mut two = running("10.1.0.2");
@@ -45,7 +45,7 @@ async fn an_api_server_gives_the_running_pods_by_their_labels() {
     let Some(cluster) = Cluster::start().await else {
         return;
     };
-    sorts(&cluster).await;
+    create_pods(&cluster).await;
     let rows: [(&str, &[&str]); 6] = [
         (
             "label_selector=\"app=peer\"",
@@ -247,7 +247,7 @@ async fn an_api_server_knows_a_pod_by_its_token_and_a_person_by_a_kubeconfig() {
         "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u", "namespace": "peers"}}],
         "current-context": "x",
     });
-    let path = cluster.place.write("kubeconfig", &kubeconfig.to_string());
+    let path = cluster.sandbox.write("kubeconfig", &kubeconfig.to_string());
     let text = format!("provider=k8s kubeconfig={path} namespace=own label_selector=\"app=peer\"");
     let answer = resolve(&Query::parse(&text).unwrap(), &Io::real())
         .await

@@ -21,30 +21,30 @@ use super::login;
 
 /// A client for one Azure cloud, valid until the lookup's deadline. Clones share the token.
 #[derive(Debug, Clone)]
-pub(super) struct Door {
+pub(super) struct Session {
     query: Query,
     io: Io,
     limits: Limits,
     cloud: Cloud,
-    session: Arc<Session>,
+    cache: Arc<TokenCache>,
     /// This client's deadline, which may be earlier than that of the whole lookup.
     until: Duration,
 }
 
 #[derive(Debug, Default)]
-struct Session {
+struct TokenCache {
     token: Mutex<Option<Secret>>,
     is_renewed: AtomicBool,
 }
 
-impl Door {
+impl Session {
     pub(super) fn open(lookup: Lookup<'_>, cloud: Cloud) -> Self {
         Self {
             query: lookup.query.clone(),
             io: lookup.io.clone(),
             limits: *lookup.limits,
             cloud,
-            session: Arc::default(),
+            cache: Arc::default(),
             until: lookup.io.clock().elapsed() + lookup.limits.deadline,
         }
     }
@@ -56,7 +56,7 @@ impl Door {
 
     /// Returns a clone whose timeout is 90 % of the remaining time. A request must time out before
     /// the whole lookup does, or its more specific error would be lost.
-    pub(super) fn almost(&self) -> Self {
+    pub(super) fn with_margin(&self) -> Self {
         self.within(self.left() / 10 * 9)
     }
 
@@ -91,7 +91,7 @@ impl Door {
     /// Returns the cached token. Fetches a new one if none is cached or the cached one equals
     /// `refused`, a token that the API has just rejected.
     async fn token(&self, refused: Option<&Secret>) -> Result<Secret, ResolveError> {
-        let mut kept = self.session.token.lock().await;
+        let mut kept = self.cache.token.lock().await;
         let is_good = |kept: &&Secret| refused.is_none_or(|bad| bad.reveal() != kept.reveal());
         if let Some(token) = kept.as_ref().filter(is_good) {
             return Ok(token.clone());
@@ -136,7 +136,7 @@ impl Door {
         match self.with_token(operation, url, &token).await {
             Err(error)
                 if error.kind() == Kind::Credentials
-                    && !self.session.is_renewed.swap(true, Ordering::Relaxed) =>
+                    && !self.cache.is_renewed.swap(true, Ordering::Relaxed) =>
             {
                 let token = self.token(Some(&token)).await?;
                 self.with_token(operation, url, &token).await
