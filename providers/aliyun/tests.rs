@@ -44,7 +44,7 @@ async fn a_tag_of_the_vendor_is_compared_here() {
     let query = format!("{QUERY} tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1");
     let answer = tape.resolve(&query).await.unwrap();
     assert_eq!(shown(&answer), ["172.17.0.1"]);
-    assert_eq!(fate(&answer, "server-off"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "server-off"), dropped("lacks the tag"));
     tape.finish();
 }
 

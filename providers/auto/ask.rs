@@ -98,7 +98,7 @@ pub(super) async fn own_tag(
     value.ok_or_else(|| {
         let error = ResolveError::new(Kind::Answer, NAME, "find the group of this machine");
         let cause = format!(
-            "no running machine in a group is this one ({})",
+            "this machine is not a running member of any group ({})",
             own.label()
         );
         error.with("cause", &cause).with(

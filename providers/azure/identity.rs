@@ -79,7 +79,7 @@ async fn service(rest: &Rest<'_>) -> Result<Service, ResolveError> {
     let variable = |name: &str| rest.lookup().io.environment().value(name);
     let url = |name: &str, text: &str| {
         Url::parse(text).map_err(|_no_url| {
-            let cause = format!("{name} is no URL");
+            let cause = format!("{name} is not a URL");
             rest.error(Kind::Credentials, ASK).with("cause", &cause)
         })
     };

@@ -95,7 +95,7 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
                 .iter()
                 .any(|nic| nic.properties.virtual_machine.is_some());
         instance.dropped = match &instance.state {
-            _ if !is_tagged => Some("has not the tag".to_owned()),
+            _ if !is_tagged => Some("lacks the tag".to_owned()),
             _ if !has_machine => Some("is an interface without a machine".to_owned()),
             Some(state) if !settings.takes_state(state) => Some(format!("is {state}")),
             _ => None,

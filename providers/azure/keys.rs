@@ -161,7 +161,7 @@ fn wanted(query: &Query) -> Result<Wanted, QueryError> {
         }
         ((Some(_), Some(_)), _, Some(_)) => Err(wrong(
             "vm_scale_set",
-            "is a way of its own to say what is meant, and so are tags; choose one",
+            "cannot be combined with tags; choose one",
         )),
         ((None, None), _, None) => Err(wrong(
             "tag_name",

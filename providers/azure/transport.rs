@@ -2,7 +2,7 @@
 //!
 //! The SDK follows links to the next page to any server, and sends the token there. It also reads
 //! responses of any size, and may log its requests. So it gets a placeholder as its token, and
-//! sends every request through [`super::session`], which adds the real token and applies the limits.
+//! sends every request through [`super::session`], which adds the real token and applies limits.
 
 use std::sync::Arc;
 

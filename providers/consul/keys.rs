@@ -109,15 +109,15 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     }
     for key in ["service", "tags"] {
         if has(key) && !is_service {
-            return wrong(key, "counts for `source=health` and `source=catalog` only");
+            return wrong(key, "applies to `source=health` and `source=catalog` only");
         }
     }
     if has("passing_only") && source != "health" {
-        return wrong("passing_only", "counts for `source=health` only");
+        return wrong("passing_only", "applies to `source=health` only");
     }
     for key in ["filter", "node_meta", "namespace", "partition"] {
         if has(key) && source == "peers" {
-            return wrong(key, "counts for no `source=peers`");
+            return wrong(key, "does not apply to `source=peers`");
         }
     }
     Ok(())

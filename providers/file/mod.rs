@@ -140,7 +140,7 @@ fn filter_by_labels(instance: Instance, labels: &BTreeMap<&str, &str>) -> Instan
     let lacking =
         wanted.find(|(name, value)| instance.tags.get(**name).is_none_or(|is| is != **value));
     match lacking {
-        Some((name, value)) => instance.drop_because(format!("has not the label {name}={value}")),
+        Some((name, value)) => instance.drop_because(format!("lacks the label {name}={value}")),
         None => instance,
     }
 }
@@ -232,7 +232,7 @@ fn check_paths(list: &str) -> Result<(), String> {
         let stars = path.matches('*').count();
         if stars > 1 || stars > name.matches('*').count() {
             return Err(format!(
-                "has `{path}`; one `*` may stand in the name of the file"
+                "has `{path}`; one `*` is allowed in the name of the file"
             ));
         }
     }

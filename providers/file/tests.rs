@@ -75,7 +75,7 @@ async fn labels_become_tags_and_choose() {
         ("role", "server"),
     ];
     assert_eq!(tags, wanted);
-    let dropped = Fate::Dropped("has not the label dc=eu".to_owned());
+    let dropped = Fate::Dropped("lacks the label dc=eu".to_owned());
     assert_eq!(answer.seen[2].1, dropped);
     let nobody = ask(files, "path=/p/a.yml labels=\"dc=mars\"")
         .await

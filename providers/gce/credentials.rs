@@ -146,7 +146,7 @@ async fn refresh(user: &User, rest: &Rest<'_>) -> Result<Secret, ResolveError> {
     let error = |kind| rest.error(kind, REFRESH);
     let uri = user.token_uri.as_deref().unwrap_or(TOKEN_URI);
     let uri = Url::parse(uri).map_err(|_no_url| {
-        error(Kind::Credentials).with("cause", "`token_uri` in the file is no URL")
+        error(Kind::Credentials).with("cause", "`token_uri` in the file is not a URL")
     })?;
     let server = rest
         .at(&uri.origin().ascii_serialization())?

@@ -170,7 +170,7 @@ pub(super) fn quoted(text: &str) -> String {
 
 fn anchored(pattern: &str) -> Result<Regex, String> {
     let parsed = Regex::new(&format!("^(?:{pattern})$"));
-    parsed.map_err(|error| format!("is no regular expression: {error}"))
+    parsed.map_err(|error| format!("is not a regular expression: {error}"))
 }
 
 fn check_pattern(text: &str) -> Result<(), String> {

@@ -31,7 +31,7 @@ pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, Res
     drop(rustls::crypto::ring::default_provider().install_default());
     let work = tokio::task::spawn_blocking(move || within(json, deadline));
     work.await.unwrap_or_else(|_panicked| {
-        Err(error(Kind::Internal).with("cause", "Google's library broke down"))
+        Err(error(Kind::Internal).with("cause", "Google's library panicked"))
     })
 }
 

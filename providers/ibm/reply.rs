@@ -94,7 +94,7 @@ impl Machine {
     /// running.
     pub(super) fn instance(self, tagged: Option<&[String]>) -> Instance {
         let dropped = if tagged.is_some_and(|all| !all.contains(&self.crn)) {
-            Some("has not the tag".to_owned())
+            Some("lacks the tag".to_owned())
         } else {
             (self.status != "running").then(|| format!("is {}", self.status))
         };

@@ -25,7 +25,7 @@ async fn a_key_gives_a_token_and_the_search_says_which_instances_have_the_tag() 
     let query = "provider=ibm region=eu-de tag_name=role:server api_key=hush";
     let answer = tape.resolve(query).await.unwrap();
     assert_eq!(shown(&answer), ["10.0.0.1"]);
-    assert_eq!(fate(&answer, "vm-2"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "vm-2"), dropped("lacks the tag"));
     assert_eq!(fate(&answer, "vm-3"), dropped("is stopped"));
     tape.finish();
 }

@@ -69,6 +69,6 @@ pub(crate) fn tagged(query: &Query, instance: Instance) -> Instance {
     if query.value("tag_key").is_none_or(has) {
         instance
     } else {
-        instance.drop_because("has not the tag")
+        instance.drop_because("lacks the tag")
     }
 }

@@ -193,7 +193,7 @@ impl<'a> Metadata<'a> {
     /// Like [`Self::text`], but a missing value is an error.
     pub(crate) async fn needed(&self, path: &str) -> Result<String, ResolveError> {
         let text = self.text(path).await?;
-        text.ok_or_else(|| self.wrong(path, "nothing, where every machine has a text"))
+        text.ok_or_else(|| self.wrong(path, "a required value is missing"))
     }
 
     /// Fetches and parses the JSON document at `path`.

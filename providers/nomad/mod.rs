@@ -118,7 +118,7 @@ impl Registration {
             port: Some(self.port).filter(|port| *port > 0),
             tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: vec![address],
-            dropped: (!has_tag).then(|| "has not the tag".to_owned()),
+            dropped: (!has_tag).then(|| "lacks the tag".to_owned()),
             ..Instance::from_call(OPERATION)
         }
     }

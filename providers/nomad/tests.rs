@@ -14,7 +14,7 @@ async fn instances_are_reached_where_the_job_advertises_them() {
     let query = "provider=nomad service=a/b namespace=prod tag=server";
     let answer = tape.resolve(query).await.unwrap();
     assert_eq!(shown(&answer), ["10.0.0.5:30456"]);
-    assert_eq!(fate(&answer, "web"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "web"), dropped("lacks the tag"));
     tape.finish();
 }
 

@@ -59,7 +59,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
     let region = region
         .or_else(|| lookup.value("region"))
         .or_else(|| of_profile("region"));
-    let region = region.ok_or_else(|| missing("no `region`, and this machine says none"))?;
+    let region = region.ok_or_else(|| missing("no `region`, and no default was found"))?;
     let signer = match (&profile, &metadata) {
         (Some(profile), _) => user(lookup, profile).await?,
         (None, Some(metadata)) => {
@@ -159,7 +159,7 @@ async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<
         .await;
     let file = file.map_err(|error| failed("the key cannot be read").with_source(error))?;
     let key = sign::key(&file.bytes);
-    let key = key.ok_or_else(|| failed("`key_file` is no RSA key in PEM that is not encrypted"))?;
+    let key = key.ok_or_else(|| failed("`key_file` is not an unencrypted RSA key in PEM"))?;
     let id = format!("{tenancy}/{user}/{fingerprint}");
     Ok(Rsa { id, key })
 }

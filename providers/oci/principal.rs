@@ -47,7 +47,7 @@ pub(super) async fn log_in(
     let key = |pem: &[u8]| sign::key(pem).ok_or_else(|| wrong("no RSA key"));
     let certificate = CertificateDer::from_pem_slice(&leaf);
     let certificate = certificate.map_err(|_no_pem| wrong("no certificate"))?;
-    let tenancy = tenancy(&certificate).ok_or_else(|| wrong("a certificate of no tenancy"))?;
+    let tenancy = tenancy(&certificate).ok_or_else(|| wrong("a certificate without a tenancy"))?;
     let id = format!("{tenancy}/fed-x509/{}", fingerprint(&certificate));
     let own = key(&pem)?;
     let body = json!({

@@ -77,7 +77,7 @@ impl Machine {
             .get(key)
             .is_some_and(|found| value.is_empty() || found == value);
         let dropped = if !has_tag {
-            Some("has not the tag".to_owned())
+            Some("lacks the tag".to_owned())
         } else if self.lifecycle_state != "RUNNING" {
             Some(format!("is {}", self.lifecycle_state))
         } else {

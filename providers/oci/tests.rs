@@ -45,7 +45,7 @@ async fn a_users_key_signs_each_request_and_cards_give_the_addresses() {
     let answer = tape.resolve(QUERY).await.unwrap();
     assert_eq!(shown(&answer), ["10.0.0.5"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is STOPPED"));
-    assert_eq!(fate(&answer, "web-1"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "web-1"), dropped("lacks the tag"));
     assert_eq!(
         tape.notes.places(),
         ["compartment c of eu-frankfurt-1 (from the login)"]

@@ -75,7 +75,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
 fn check_auth_url(text: &str) -> Result<(), String> {
     check_url(text)?;
     if text.trim_end_matches('/').ends_with("/v2.0") {
-        return Err("is that of version 2, which is no more; end it in `/v3`".to_owned());
+        return Err("points to version 2, which was removed; end it in `/v3`".to_owned());
     }
     Ok(())
 }
@@ -85,7 +85,7 @@ fn check_insecure(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(
-        "is not there: certificates are always checked; name the cloud's CA in `ca_file`"
+        "is not supported: certificates are always checked; name the cloud's CA in `ca_file`"
             .to_owned(),
     )
 }

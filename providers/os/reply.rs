@@ -68,7 +68,7 @@ impl Server {
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.metadata.unwrap_or_default();
         let dropped = if !key.is_empty() && tags.get(key).is_none_or(|found| found != value) {
-            Some("has not the metadata pair".to_owned())
+            Some("lacks the metadata pair".to_owned())
         } else if self.status != "ACTIVE" {
             Some(format!("is {}", self.status))
         } else {

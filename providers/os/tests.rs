@@ -44,7 +44,7 @@ async fn a_password_gives_a_token_and_the_servers_of_the_region() {
     let found = answer(&keys, by_password(), "compute").await.unwrap();
     assert_eq!(shown(&found), ["10.0.0.32", "51.75.0.4"]);
     assert_eq!(fate(&found, "herp2"), dropped("is ERROR"));
-    assert_eq!(fate(&found, "derp"), dropped("has not the metadata pair"));
+    assert_eq!(fate(&found, "derp"), dropped("lacks the metadata pair"));
     let keys = format!("{USER} region=RegionTwo network=Ext-Net addr=public_v6");
     let found = answer(&keys, by_password(), "two").await.unwrap();
     assert_eq!(shown(&found), ["2001:41d0:303::4"]);

@@ -88,7 +88,7 @@ impl Guest {
         let tags = tags.split([';', ',', ' ']).filter(|tag| !tag.is_empty());
         let tags: Vec<String> = tags.map(str::to_owned).collect();
         let dropped = if !tags.iter().any(|found| found == tag) {
-            Some("has not the tag".to_owned())
+            Some("lacks the tag".to_owned())
         } else if self.template == Some(1) {
             Some("is a template".to_owned())
         } else if self.status != "running" {

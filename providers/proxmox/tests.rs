@@ -46,7 +46,7 @@ async fn machines_and_containers_with_the_tag_have_the_addresses_of_their_cards(
     assert_eq!(shown(&answer), ["10.0.0.5", "10.0.0.6"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is stopped"));
     assert_eq!(fate(&answer, "golden"), dropped("is a template"));
-    assert_eq!(fate(&answer, "web-1"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "web-1"), dropped("lacks the tag"));
 }
 
 #[tokio::test]

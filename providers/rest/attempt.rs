@@ -136,10 +136,7 @@ async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)
             }
         };
     }
-    Err((
-        redirect_error(call, 302, "one redirect after another"),
-        false,
-    ))
+    Err((redirect_error(call, 302, "too many redirects"), false))
 }
 
 fn redirect_error(call: &Call<'_>, status: u16, what: &str) -> ResolveError {

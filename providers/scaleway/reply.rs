@@ -88,7 +88,7 @@ impl Server {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
         let dropped = if !has_tag {
-            Some("has not the tag".to_owned())
+            Some("lacks the tag".to_owned())
         } else if self.state != "running" {
             Some(format!("is {}", self.state))
         } else {

@@ -28,7 +28,7 @@ async fn private_addresses_are_those_of_ipam_or_of_the_old_network() {
     let found = answer("region=par1").await;
     assert_eq!(shown(&found), ["10.70.60.57", "172.16.0.2"]);
     assert_eq!(fate(&found, "server-off"), dropped("is stopped"));
-    assert_eq!(fate(&found, "web-1"), dropped("has not the tag"));
+    assert_eq!(fate(&found, "web-1"), dropped("lacks the tag"));
     let named = answer("network=2f2f7d29-9934-4285-988f-90b40b449b2c").await;
     assert_eq!(shown(&named), ["172.16.8.2"]);
     let public = answer("addr=public_v4,private_v4").await;

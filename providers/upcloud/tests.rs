@@ -5,11 +5,7 @@ use crate::tape::{Take, Tape, dropped, fate, shown};
 #[tokio::test]
 async fn only_servers_of_the_label_or_group_are_asked_for_their_addresses() {
     for (keys, address, why) in [
-        (
-            "tag_key=role tag_value=server",
-            "10.0.0.1",
-            "has not the tag",
-        ),
+        ("tag_key=role tag_value=server", "10.0.0.1", "lacks the tag"),
         ("group_of=s-2", "10.0.0.1", "is not in the group"),
         (
             "group_of=s-1 network=utility",

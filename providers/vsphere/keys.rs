@@ -31,7 +31,10 @@ fn check_insecure(text: &str) -> Result<(), String> {
     if matches!(text, "0" | "f" | "F" | "false" | "FALSE" | "False") {
         return Ok(());
     }
-    Err("is not there: certificates are always checked; name vCenter's CA in `ca_file`".to_owned())
+    Err(
+        "is not supported: certificates are always checked; name vCenter's CA in `ca_file`"
+            .to_owned(),
+    )
 }
 
 fn check_timeout(text: &str) -> Result<(), String> {

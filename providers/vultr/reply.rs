@@ -43,7 +43,7 @@ impl Machine {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
         let dropped = if !has_tag {
-            Some("has not the tag".to_owned())
+            Some("lacks the tag".to_owned())
         } else if region.is_some_and(|region| region != self.region) {
             Some(format!("is in the region {}", self.region))
         } else if self.power_status != "running" {

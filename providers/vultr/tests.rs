@@ -15,7 +15,7 @@ async fn both_pages_give_the_private_addresses_of_what_runs_and_has_the_tag() {
     let answer = tape.resolve(query).await.unwrap();
     assert_eq!(shown(&answer), ["10.1.96.5", "10.1.96.7"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is stopped"));
-    assert_eq!(fate(&answer, "web-1"), dropped("has not the tag"));
+    assert_eq!(fate(&answer, "web-1"), dropped("lacks the tag"));
     assert_eq!(fate(&answer, "server-ams"), dropped("is in the region ams"));
     assert_eq!(answer.contacts[0].zone.as_deref(), Some("ewr"));
     tape.finish();

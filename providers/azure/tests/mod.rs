@@ -119,7 +119,7 @@ async fn what_is_left_out_is_told_with_its_reason() {
     let wanted = [
         ("off", "is stopped"),
         ("spare-nic", "is an interface without a machine"),
-        ("web-1", "has not the tag"),
+        ("web-1", "lacks the tag"),
     ];
     assert_eq!(why, wanted);
 }
