@@ -1,7 +1,7 @@
-//! Decides when to make a snapshot, after which openraft shortens the log.
+//! Decides when to take a snapshot, after which openraft purges old log entries.
 //!
-//! A snapshot writes the whole state. With a fixed number of entries between two snapshots, each
-//! write would cost more as the state grows. So a large state waits for more entries.
+//! A snapshot writes the whole state. With a fixed number of entries between snapshots, the
+//! amortized cost of a write would grow with the state. So the interval grows with the key count.
 
 use std::sync::Arc;
 
@@ -11,12 +11,13 @@ use super::RaftConfig;
 use super::machine::{Machine, Published};
 use super::type_config::{LogId, TypeConfig};
 
-/// The most keys that snapshots write for each log entry. With 400,000 keys a snapshot is made
-/// every 50,000 entries. A smaller number would make the log longer and a restart slower.
+/// Maximum write amplification, in keys written to a snapshot per log entry. With 400,000 keys a
+/// snapshot is taken every 50,000 entries. A smaller number would make the log longer and a restart
+/// slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
-/// A snapshot waits for at most this many times the threshold, so that the setting still limits the
-/// size of the log.
+/// Maximum snapshot interval, as a multiple of `snapshot_threshold`. The cap ensures that this
+/// setting still limits the size of the log.
 const THRESHOLDS_MAX: u64 = 8;
 
 /// Triggers snapshots until raft stops.

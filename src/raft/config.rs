@@ -1,43 +1,45 @@
 //! Raft's settings and the timers derived from them.
 //!
 //! All timers derive from the **lease**: the time after hearing from its leader during which a
-//! voter grants no other vote. In ms, at the default multiplier and at 1:
+//! voter refuses to vote for another node. Values in ms, for multipliers 5 (the default) and 1:
 //!
-//! | time | 5 | 1 | what bounds it |
+//! | timer | 5 | 1 | constraint |
 //! |---|---|---|---|
 //! | heartbeat | 150 | 60 | three fit into a lease |
-//! | answer | 350 | 140 | a heartbeat that is answered later does not count |
-//! | vote | 375 | 150 | a vote has to come back in this time, with one sync of the voter's disk |
-//! | lease | 500 | 200 | openraft takes writes only while a quorum answered within it |
+//! | heartbeat timeout | 350 | 140 | a later response to a heartbeat is ignored |
+//! | vote timeout | 375 | 150 | covers one round trip and one fsync on the voter |
+//! | lease | 500 | 200 | openraft accepts writes only if a quorum responded this recently |
 //!
 //! # How long a dead leader goes unnoticed
 //!
-//! A killed process closes its port. The voter that is first in turn probes that port after 350 ms
-//! of silence, and starts an election 15 ms after the lease expires. Pre-vote, vote and first entry
-//! take 10 to 40 ms, with two syncs. The last heartbeat was sent up to 150 ms before the kill, so a
-//! write succeeds **0.38 to 0.56 s** after it. If the port does not answer at all (the machine is
-//! gone or stalled), the leader gets 200 ms more. If the first voter has died too, or lacks
-//! entries, the next voter starts 375 ms later.
+//! Voters start elections in a fixed order (see `pace`). The first voter probes the leader's port
+//! after 350 ms of silence. If the leader was killed, the port is closed, and the voter starts an
+//! election 15 ms after the lease expires. Pre-vote, vote and first entry take 10 to 40 ms, with
+//! two fsyncs. The last heartbeat was sent up to 150 ms before the kill, so writes resume **0.38 to
+//! 0.56 s** after the kill. If the probe times out (the machine is gone or stalled), the voter
+//! waits 200 ms longer. If the first voter has died too, or lacks entries, the next voter starts
+//! 375 ms later.
 //!
 //! A spurious election needs a majority of voters that heard nothing from the leader for 500 ms if
-//! its port is closed, or otherwise for 700 ms (four heartbeats). A single such voter fails the
-//! pre-vote.
+//! its port is closed, or otherwise for 700 ms (four heartbeats). If only one voter loses contact
+//! with the leader, its pre-vote fails.
 //!
 //! # How slow a link may be
 //!
-//! A heartbeat is answered after one round trip, and the next one is sent then, so the last answer
-//! of a quorum is up to two round trips and one heartbeat old. What relies on it:
+//! Only one heartbeat per peer is in flight, and an acknowledgement is dated from when its
+//! heartbeat was sent. So a quorum's latest acknowledgement is up to two round trips and one
+//! heartbeat interval old. This has the following effects:
 //!
-//! - openraft accepts writes while that answer is less than a lease old. Otherwise the write waits
-//!   for the next answer (`Raft::await_lease`), which is recent enough if the round trip is under
-//!   350 ms.
-//! - A lease read needs an answer less than half a lease old, or else waits for the next.
+//! - openraft accepts writes while that acknowledgement is less than a lease old. Otherwise a write
+//!   waits for the next acknowledgement (`Raft::await_lease`), which is recent enough if the round
+//!   trip is under 350 ms.
+//! - A lease read waits until there is an acknowledgement less than half a lease old.
 //! - A leader without a quorum pauses its heartbeats after two leases (`network/quorum.rs`).
 //! - Followers receive one heartbeat per round trip, and wait at least a lease before an election.
 //!
-//! So leadership is stable with round trips up to 350 ms at the default multiplier, and 140 ms
-//! at 1. Consul is designed for an average of 50 ms. On a fast link heartbeats never wait for
-//! answers, so none of this slows failure detection there.
+//! So leadership is stable with round trips up to 350 ms at the default multiplier, and 140 ms at
+//! multiplier 1. Consul is designed for an average of 50 ms. On a fast link each response arrives
+//! before the next heartbeat is due, so failure detection is not delayed.
 //!
 //! A restarted voter waits 300 ms before it votes, because its previous leader may still be serving
 //! lease reads (see `lease`). A restarted cluster therefore elects after 300 ms. A new cluster
@@ -51,15 +53,15 @@ use openraft::{Config, SnapshotPolicy};
 const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
-/// The shortest lease, in milliseconds. It fits two round trips of 75 ms, and tolerates the same
-/// stalls of a busy machine as a multiplier of 2.
+/// Minimum lease, in milliseconds. It covers two round trips of 75 ms, and equals the lease at
+/// multiplier 2, so multiplier 1 is no more sensitive to stalls on a busy machine.
 const LEASE_MIN: u32 = 200;
 
-/// Delays between attempts to reach a peer that does not answer. A refused connection costs
-/// nothing, and a peer that comes back is found within half a second.
+/// Backoff between attempts to reach an unresponsive peer. The delays are short because a refused
+/// connection is cheap. A peer that recovers is reached within half a second.
 const BACKOFF: &str = "20ms 50ms 100ms 200ms ...500ms";
 
-/// Entries in one message to a peer. The log bounds the bytes as well (`log::READ_BYTES_MAX`).
+/// Maximum number of entries in one message to a peer. `log::READ_BYTES_MAX` limits their size.
 const ENTRIES_MAX: u64 = 1024;
 
 /// Raft's settings.
@@ -137,12 +139,12 @@ impl Timers {
         self.percent(30)
     }
 
-    /// How long the answer to a heartbeat may take.
+    /// Timeout for the response to a heartbeat.
     const fn answer(self) -> Duration {
         self.percent(70)
     }
 
-    /// How long a vote may take, fsync on the voter included.
+    /// Timeout for a vote request, including the voter's fsync.
     pub(super) const fn vote(self) -> Duration {
         self.percent(75)
     }
@@ -163,17 +165,19 @@ impl Timers {
         self.percent(70)
     }
 
-    /// Extra time beyond the lease for a silent leader whose process may still be running.
+    /// Extra delay before an election, beyond the lease, if the silent leader may still be running.
     pub(super) const fn patience(self) -> Duration {
         self.percent(40)
     }
 
-    /// Allowance for other voters having heard from the leader slightly later than this voter.
+    /// Margin added to the lease before an election. Other voters may have received the last
+    /// heartbeat slightly later, and refuse to vote until their own lease expires.
     pub(super) const fn skew(self) -> Duration {
         self.percent(3)
     }
 
-    /// How long a leader without a quorum pauses its heartbeats, so that the others can elect.
+    /// How long a leader without a quorum pauses its heartbeats, so that the other voters can elect
+    /// a new leader.
     pub(super) const fn hold_back(self) -> Duration {
         self.percent(300)
     }
@@ -192,7 +196,6 @@ impl Timers {
 }
 
 impl RaftConfig {
-    /// Gives the timers of this configuration.
     pub(super) fn timers(&self) -> Timers {
         Timers::of(self.multiplier)
     }
@@ -215,8 +218,9 @@ impl RaftConfig {
             heartbeat_interval: millis(timers.answer()),
             election_timeout_min: millis(timers.vote()),
             election_timeout_max: millis(timers.lease()),
-            // A restored leader could serve reads older than it served before: entries are synced
-            // to disk, but the commit index is not.
+            // A restarted leader must win a new election. Entries are synced to disk but the commit
+            // index is not, so resuming its old term could serve older data than before the
+            // restart.
             enable_leader_restore: Some(false),
             // The module `compaction` triggers snapshots.
             snapshot_policy: SnapshotPolicy::Never,

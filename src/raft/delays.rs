@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::state::Changes;
 
-/// The longest delay, whatever a session asked for.
+/// Maximum lock delay. A session's longer delay is capped to this value.
 const DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// Keys that may not be locked, and until when.
@@ -36,7 +36,7 @@ impl LockDelays {
         }
     }
 
-    /// Whether a key may not be locked now.
+    /// Whether the key's lock delay is still in effect.
     pub(super) fn holds(&self, key: &str) -> bool {
         let until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
         until.get(key).is_some_and(|until| *until > Instant::now())

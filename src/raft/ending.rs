@@ -1,4 +1,4 @@
-//! How a raft node ends: by itself when something failed, or because it is stopped.
+//! Failure detection, leader step-down and shutdown of a raft node.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,17 +8,17 @@ use super::handle::Raft;
 use super::log::LogStore;
 use crate::types::RaftId;
 
-/// How long [`Raft::shutdown`] waits for the log to be closed. Chosen: far longer than writing
-/// what is left takes.
+/// How long [`Raft::shutdown`] waits for the log to close. Flushing the pending writes normally
+/// takes far less.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// How long [`Raft::step_down`] waits to hear from the next leader. Far longer than a round trip
-/// and the sync of a disk.
+/// How long [`Raft::step_down`] waits for the next leader to commit or discard pending writes. That
+/// normally takes only a round trip and an fsync.
 const SETTLE_WITHIN: Duration = Duration::from_secs(2);
 
 impl Raft {
-    /// Returns when raft has failed, with the reason; never after [`Self::shutdown`]. A node whose
-    /// raft has failed can do no useful work, so the process must exit.
+    /// Waits until raft fails and returns the reason. Never returns after [`Self::shutdown`]. A
+    /// node whose raft has failed can do no useful work, so the process must exit.
     pub async fn failed(&self) -> String {
         let reason = self.ended().await;
         if self.inner.stopping.load(Ordering::Acquire) {
@@ -57,8 +57,8 @@ impl Raft {
 
     /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for the outcome of
     /// the writes that this node accepted as leader. Returns whether all outcomes are known. Only
-    /// the next leader can report them, so closing the port earlier would leave the writers without
-    /// an answer.
+    /// the next leader can report them, so keep the server port open until this returns, or the
+    /// waiting clients get no response.
     ///
     /// # Errors
     /// See [`TransferError`].
@@ -67,7 +67,8 @@ impl Raft {
         Ok(self.settle(SETTLE_WITHIN).await)
     }
 
-    /// Waits until every entry now in the log has been applied or truncated.
+    /// Waits until every entry now in the log has been applied or truncated. Returns `false` on
+    /// timeout or if raft stops.
     pub(super) async fn settle(&self, within: Duration) -> bool {
         let last = self.status().last_log;
         let mut watch = self.watch_status();
@@ -78,8 +79,8 @@ impl Raft {
         matches!(tokio::time::timeout(within, settled).await, Ok(Ok(_)))
     }
 
-    /// Stops this node, writes what is left and unlocks the log. Leadership is not handed over;
-    /// see [`Self::step_down`]. All clones are stopped.
+    /// Stops this node, flushes pending writes and unlocks the log. Affects all clones of the
+    /// handle. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Release);
         // Run in a separate task: openraft panics here if raft has failed and a caller was

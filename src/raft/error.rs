@@ -63,11 +63,11 @@ impl RaftError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// Another node leads, or none; nothing was written.
+    /// This node is not the leader; nothing was written.
     #[error("this server is not the raft leader")]
     NotLeader {
-        /// The leader as far as this node knows; none while there is none, or while this node
-        /// leads but does not reach a quorum.
+        /// The leader as far as this node knows. `None` if there is no leader, or if this node is
+        /// the leader but cannot reach a quorum.
         leader: Option<Peer>,
     },
     /// Leadership was lost, or no quorum confirmed for 10 s, while the write was under way: it
@@ -80,12 +80,12 @@ pub enum WriteError {
     /// The command is larger than a log entry may be; nothing was written.
     #[error("a command of {bytes} bytes is larger than {max}")]
     TooLarge {
-        /// Its size in bytes.
+        /// The command's size, in bytes.
         bytes: usize,
         /// The limit, in bytes.
         max: usize,
     },
-    /// Raft was shut down or failed; whether the write was done is not known.
+    /// Raft was shut down or failed; the write may or may not be committed.
     #[error("raft has stopped: {reason}")]
     Stopped {
         /// The cause.
@@ -97,13 +97,13 @@ pub enum WriteError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// Another node leads, or none.
+    /// This node is not the leader.
     #[error("this server is not the raft leader")]
     NotLeader {
         /// The leader as far as this node knows.
         leader: Option<Peer>,
     },
-    /// This node leads, as far as it knows, but a quorum did not confirm it in time.
+    /// This node considers itself the leader, but no quorum confirmed its leadership in time.
     #[error("no quorum confirmed the raft leader")]
     NoQuorum,
     /// Raft was shut down or failed.
@@ -114,11 +114,11 @@ pub enum ReadError {
     },
 }
 
-/// A change of the raft configuration that was not made.
+/// A failed membership change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
-    /// Another node leads, or none; nothing was changed.
+    /// This node is not the leader; nothing was changed.
     #[error("this server is not the raft leader")]
     NotLeader {
         /// The leader as far as this node knows.
@@ -140,7 +140,7 @@ pub enum MembershipError {
         /// The raft node.
         id: RaftId,
     },
-    /// The learner lags too far or does not answer. As a voter it could stall the quorum.
+    /// The learner lags too far or does not respond. Promoting it could stall the quorum.
     #[error("raft node {id} is not caught up: it has index {} of {last}", matched.unwrap_or(0))]
     Behind {
         /// The raft node.
@@ -168,26 +168,26 @@ pub enum MembershipError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
-    /// This node does not lead.
+    /// This node is not the leader.
     #[error("this server is not the raft leader")]
     NotLeader {
         /// The leader as far as this node knows.
         leader: Option<Peer>,
     },
-    /// No other voter answered recently, or the named node is not a voter that did.
+    /// No other voter has responded recently, or the requested target is not a responsive voter.
     #[error("no other voter can take over leadership")]
     NoTarget,
-    /// No other node leads after the time an election takes. This node takes no more writes in
-    /// its term; the others elect on their own.
+    /// No new leader was elected in time. This node accepts no more writes in its term, and the
+    /// other voters will hold a normal election.
     #[error("raft node {id} did not take over leadership in time")]
     TimedOut {
         /// The raft node.
         id: RaftId,
     },
-    /// A different node won the election before the named node could.
+    /// A node other than the requested target won the election.
     #[error("raft node {by} took over leadership, and not {id}")]
     TookOver {
-        /// The raft node that was named.
+        /// The requested target.
         id: RaftId,
         /// The new leader.
         by: RaftId,
@@ -216,7 +216,7 @@ pub enum HandleError {
     /// The message cannot be decoded or exceeds a limit, and was ignored.
     #[error("raft message cannot be read: {reason}")]
     Malformed {
-        /// What is wrong with it.
+        /// What is wrong with the message.
         reason: String,
     },
     /// Raft was shut down or failed.

@@ -30,8 +30,8 @@ use crate::host::Storage;
 use crate::state::{Answer, Applied, Command, Query, State};
 use crate::types::RaftId;
 
-/// How long a leader waits for a quorum to confirm what it wrote. An election takes a fifth of
-/// this, so a leader that waits this long is cut off.
+/// How long a leader waits for an entry to commit. An election takes a fifth of this time, so
+/// reaching the timeout means that the leader is partitioned from its quorum.
 pub(super) const CONFIRM_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The consistency that a read requires.
@@ -44,7 +44,7 @@ pub enum Freshness {
     Quorum,
 }
 
-/// A raft node. Clones are the same node.
+/// A handle to a raft node. Clones refer to the same node.
 #[derive(Clone)]
 pub struct Raft {
     pub(super) inner: Arc<Inner>,
@@ -59,8 +59,8 @@ pub(super) struct Inner {
     published: Arc<Published>,
     book: Arc<AddressBook>,
     leader_changes: watch::Receiver<()>,
-    /// One more than the term in which this node transferred leadership; 0 if it never did. See
-    /// [`lease`].
+    /// The last term in which this node gave up leadership, plus one; 0 if it never did. Lease
+    /// reads are disabled in that term; see [`lease`].
     barred: AtomicU64,
     pub(super) stopping: AtomicBool,
     /// Signals that the log has failed and accepts no more writes.
@@ -164,8 +164,8 @@ impl Raft {
             .map_err(|fatal| RaftError::stopped(&fatal))
     }
 
-    /// Waits until this run has persisted a vote, which ends [`Self::is_pristine`]. Never returns
-    /// if the node stops first.
+    /// Waits until this node has persisted a vote since it started. [`Self::is_pristine`] is false
+    /// from then on. Never returns if the node stops first.
     pub async fn has_spoken(&self) {
         let mut voted = self.inner.voted.clone();
         if voted.wait_for(|voted| *voted).await.is_err() {
@@ -212,8 +212,8 @@ impl Raft {
         }
     }
 
-    /// openraft rejects writes while the quorum's last acknowledgement is too old, so this waits
-    /// for the next one. After two leases it returns anyway, and openraft rejects the write.
+    /// Waits until the leader's lease is valid, because openraft rejects writes while the quorum's
+    /// last acknowledgement is too old. Gives up after twice the lease duration.
     pub(super) async fn await_lease(&self) {
         let lease = self.inner.timers.lease();
         if !lease::is_over(&self.inner.metrics.borrow_watched(), lease) {
@@ -230,14 +230,15 @@ impl Raft {
         let _either_is_fine = Box::pin(timeout(lease * 2, answered)).await;
     }
 
-    /// Returns once [`Self::state`] is as fresh as asked: it holds every write that was
-    /// acknowledged before the call. Works only on the leader.
+    /// Waits until [`Self::state`] contains every write that was acknowledged before this call.
+    /// `freshness` selects how leadership is verified. Works only on the leader.
     ///
     /// # Errors
     /// See [`ReadError`].
     pub async fn read_barrier(&self, freshness: Freshness) -> Result<(), ReadError> {
         let lease = self.inner.timers.read_lease();
-        // Over a slow link the next answer to a new heartbeat takes two round trips.
+        // On a slow link, confirmation takes up to two round trips: one for the heartbeat in flight
+        // and one for a new heartbeat.
         let patience = self.inner.timers.lease() * 2;
         let option = match freshness {
             Freshness::Lease => {
@@ -285,7 +286,7 @@ impl Raft {
         self.inner.published.watch(query)
     }
 
-    /// Whether a key may not be locked yet, because the session that held its lock ended.
+    /// Whether the key is in its lock delay, which starts when the session holding its lock ends.
     pub(crate) fn is_lock_delayed(&self, key: &str) -> bool {
         self.inner.published.is_lock_delayed(key)
     }
@@ -312,13 +313,13 @@ impl Raft {
         self.watch_status().status()
     }
 
-    /// Follows [`Self::status`].
+    /// Returns a watcher for changes of [`Self::status`].
     pub fn watch_status(&self) -> StatusWatch {
         let (inbox, silence) = (&self.inner.inbox, self.inner.timers.silence());
         StatusWatch::new(&self.inner.raft, Arc::clone(inbox), silence)
     }
 
-    /// The leader and the last contact with it.
+    /// The current leader and the time since this node last heard from it.
     pub(crate) fn contact(&self) -> Contact {
         let metrics = self.inner.metrics.borrow_watched();
         Contact::new(&metrics, &self.inner.inbox, self.inner.timers.silence())
@@ -329,8 +330,8 @@ impl Raft {
         self.inner.published.query(query)
     }
 
-    /// Signals changes of the leader after this call. Every forwarded read waits for one, and
-    /// [`Self::watch_status`] would wake all of them at each heartbeat and each write.
+    /// Returns a receiver that is notified of future leader changes. Forwarded reads wait on this
+    /// receiver, because [`Self::watch_status`] would wake them on every heartbeat and write.
     pub(crate) fn leader_changes(&self) -> watch::Receiver<()> {
         let mut changes = self.inner.leader_changes.clone();
         changes.mark_unchanged();
@@ -342,13 +343,13 @@ impl Raft {
         self.inner.timers.heartbeat()
     }
 
-    /// Handles a message that a peer's [`Transport`] sent, and returns the answer to send back.
+    /// Handles a message that a peer's [`Transport`] sent, and returns the response.
     ///
-    /// The caller has checked the cluster id. Any message except a pre-vote ties this node to a
-    /// cluster and ends [`Self::is_pristine`].
+    /// The caller must check the cluster id first, because any message except a pre-vote ties this
+    /// node to a cluster and makes [`Self::is_pristine`] false.
     ///
     /// # Errors
-    /// See [`HandleError`]; tell the sender.
+    /// See [`HandleError`]. The caller should return the error to the sender.
     ///
     /// # Cancel safety
     /// The message may still take effect after the future is dropped.
@@ -356,7 +357,7 @@ impl Raft {
         Box::pin(self.inner.inbox.take(payload)).await
     }
 
-    /// Says whether a message can be read and is meant for this raft node, without acting on it.
+    /// Checks that a message decodes and is addressed to this raft node, without processing it.
     ///
     /// # Errors
     /// `Malformed`, `NotForUs`.
@@ -375,10 +376,10 @@ impl Raft {
         }
     }
 
-    /// Makes a snapshot now and waits until it covers all that is applied at the call.
+    /// Triggers a snapshot and waits until it covers every entry applied before this call.
     ///
     /// # Errors
-    /// `Stopped`, also if the snapshot cannot be written: raft does not go on without a disk.
+    /// `Stopped`. This includes a failure to write the snapshot, which stops raft.
     pub async fn snapshot_now(&self) -> Result<(), RaftError> {
         let Status {
             applied,
@@ -389,8 +390,8 @@ impl Raft {
         while snapshot.map(|(index, _)| index) < applied {
             let triggered = self.inner.raft.trigger().snapshot().await;
             triggered.map_err(|fatal| RaftError::stopped(&fatal))?;
-            // If an earlier snapshot was still in progress, our trigger was ignored; hence the
-            // loop.
+            // openraft ignores the trigger while an earlier snapshot is in progress, so the loop
+            // may have to trigger again.
             let made = watch.wait_for(|status| status.snapshot != snapshot).await?;
             snapshot = made.snapshot;
         }
@@ -398,7 +399,8 @@ impl Raft {
     }
 }
 
-/// How long a node grants no vote after starting. Zero if it is pristine or the only voter.
+/// How long a node must wait after starting before it votes, so that its previous leader's read
+/// lease expires. Zero if it has no raft state yet or is the only voter.
 async fn wait_to_vote(
     raft: &openraft::Raft<TypeConfig, Machine>,
     timers: Timers,

@@ -1,16 +1,18 @@
 //! Decides whether the leader's lease allows a local read, or a write.
 //!
-//! openraft answers both questions in its core, which costs a message there and back for every
-//! read. All that it looks at is also in its metrics, so the common case is decided here: the
-//! lease runs, and everything acknowledged before is in the state. Otherwise the core is asked.
+//! openraft can check the lease in its core task, but that costs a channel round trip for every
+//! read. Its metrics expose the same data, so this module handles the common case: the lease is
+//! valid and all acknowledged writes are applied. Other cases fall back to the core task.
 //!
-//! Why it is sound: a write is acknowledged only after it was applied and published on its leader
-//! (`machine`). So a leader whose first entry of its own term is applied shows every write that was
-//! ever acknowledged, unless another leader exists. None does while a quorum heard this leader
-//! within the lease: those voters refuse to vote (Raft dissertation, section 6.4.1). A restarted
-//! voter has forgotten when it last heard the leader, so it does not vote for as long as a read may
-//! rely on it (`Inbox::votes_from`). Only leadership that was handed over, or taken by removal,
-//! ends before the lease does; both are excluded by `barred_term` and by the configuration.
+//! Why this is sound: a write is acknowledged only after its leader has applied and published it
+//! (see `machine`). So once a leader has applied an entry of its own term, its state contains every
+//! acknowledged write, unless a newer leader exists. No newer leader can be elected while a quorum
+//! has heard from this leader within the lease, because those voters refuse to vote (Raft
+//! dissertation, section 6.4.1).
+//!
+//! A restarted voter has forgotten when it last heard from the leader, so it waits out the read
+//! lease before voting (`Inbox::votes_from`). Leadership ends before the lease expires only if the
+//! leader transfers it or is removed. Checking `barred_term` and the voter set covers both cases.
 
 use std::time::Duration;
 
@@ -19,9 +21,9 @@ use openraft::{Instant, RaftMetrics, ServerState};
 use super::type_config::TypeConfig;
 use crate::types::RaftId;
 
-/// Says whether the state on this node is fresh: it leads, its lease is valid, and all that was
-/// acknowledged is applied. `barred_term` is the last term whose leadership was given away, and
-/// `lease` is the read lease.
+/// Whether this node may serve a read locally: it is the leader, its read lease of length `lease`
+/// is valid, and all acknowledged writes are applied. `barred_term` is the last term in which it
+/// gave up leadership.
 pub(super) fn holds(
     metrics: &RaftMetrics<TypeConfig>,
     barred_term: Option<u64>,
@@ -57,7 +59,6 @@ fn is_voter(metrics: &RaftMetrics<TypeConfig>, id: RaftId) -> bool {
     configs.iter().any(|voters| voters.contains(&id))
 }
 
-/// Says whether this node has the only vote.
 pub(super) fn is_only_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
     let configs = metrics.membership_config.get_joint_config();
     configs

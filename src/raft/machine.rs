@@ -1,5 +1,5 @@
-//! The state machine: applies committed entries to [`State`] in order and shows the result to
-//! readers, who never wait for it.
+//! The state machine: applies committed entries to [`State`] in order and publishes the result.
+//! Readers use the published copy, so they never block on a write.
 //!
 //! A change is published before it is acknowledged, so a client whose write succeeded always finds
 //! it in the leader's state. Lease reads rely on this.
@@ -19,11 +19,11 @@ use super::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership,
 use super::watchers::{Watch, Watchers};
 use crate::state::{Answer, Applied, Changes, Command, Query, State};
 
-/// Entries that are applied before the state is published and their writers are answered. Bounds
-/// how long the first entry of a large batch waits for the last.
+/// Maximum number of entries applied before the state is published and their results are returned.
+/// Limits how long the first entry of a large batch waits for the last.
 const APPLY_BATCH: usize = 256;
 
-/// What readers see.
+/// The part of the state machine that is shared with readers.
 #[derive(Debug)]
 pub(super) struct Published {
     state: ArcSwap<State>,
@@ -48,7 +48,7 @@ impl Published {
         self.watchers.enter(self.state.load().topics(query))
     }
 
-    /// Whether a key may not be locked yet, because the session that held its lock ended.
+    /// Whether the key is in its lock delay, which starts when the session holding its lock ends.
     pub(super) fn is_lock_delayed(&self, key: &str) -> bool {
         self.lock_delays.holds(key)
     }
@@ -77,13 +77,13 @@ pub(super) struct Machine {
     membership: StoredMembership,
     published: Arc<Published>,
     snapshots: Arc<SnapshotStore>,
-    /// Dropped with the machine, so that its end is seen even if the task that ran it panicked.
+    /// Dropping this sender signals that the state machine has stopped, even after a panic.
     _running: mpsc::Sender<()>,
 }
 
 impl Machine {
-    /// Makes an empty machine; openraft then installs the last snapshot and replays the log. The
-    /// receiver ends when the machine does.
+    /// Creates an empty state machine; openraft then installs the last snapshot and replays the
+    /// log. The returned channel closes when the state machine is dropped.
     pub(super) fn new(snapshots: Arc<SnapshotStore>) -> (Self, Arc<Published>, mpsc::Receiver<()>) {
         let published = Arc::new(Published {
             state: ArcSwap::default(),
@@ -109,7 +109,8 @@ impl Machine {
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
             EntryPayload::Normal(proposal) if matches!(*proposal.0, Command::Restore { .. }) => {
-                // Reading a large state on the runtime's threads would delay heartbeats.
+                // Apply a restore on a blocking thread. Decoding a large state on the async runtime
+                // would delay heartbeats.
                 let (mut state, mut noted) = (Box::new(self.state.clone()), changes.clone());
                 let work = move || {
                     (
@@ -188,7 +189,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Makes a snapshot of the state as it was when the builder was made.
+/// Builds a snapshot of the state that was captured when the builder was created.
 #[derive(Debug)]
 pub(super) struct Builder {
     meta: SnapshotMeta,
@@ -209,7 +210,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-/// Saves off the runtime's threads: a large state takes a while to write.
+/// Saves a snapshot on a blocking thread, because a large state is slow to write.
 async fn save(snapshots: &Arc<SnapshotStore>, meta: SnapshotMeta, state: State) -> io::Result<()> {
     let writer = Arc::clone(snapshots);
     let saving = snapshots.storage().work(move || writer.save(meta, state));

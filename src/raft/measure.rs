@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::state::Command;
 use crate::telemetry::series;
 
-/// Starts to time a write. The result is called once the write is applied.
+/// Starts timing a write. Call the returned closure once the write is applied.
 pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {
     let of_kind = match command {
         Command::KvSet { .. }

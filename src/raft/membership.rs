@@ -1,5 +1,5 @@
-//! Changes of the raft configuration, and of leadership. Only the leader makes them, one at a
-//! time, each committed before it returns.
+//! Membership changes and leadership transfer. These run only on the leader, one at a time. Each
+//! membership change is committed before its method returns.
 //!
 //! # Cancel safety
 //! A change may still take effect after its future is dropped.
@@ -19,16 +19,15 @@ use super::status::{PeerStatus, Status};
 use super::type_config::{Payload, Peer, TypeConfig};
 use crate::types::RaftId;
 
-/// How many entries a learner may lack and still be promoted. This is as many as a leader sends in
-/// one message, so a promotion does not wait for a long catch-up.
+/// Maximum number of entries by which a learner may lag and still be promoted. A leader sends this
+/// many in one message, so the new voter catches up quickly.
 const PROMOTE_LAG_MAX: u64 = 1024;
 
 type OpenraftError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 impl Raft {
-    /// Adds a node without a vote and begins to send it the log; returns once the change is
-    /// committed, before the node has the log. A node that is in the configuration stays as it
-    /// is.
+    /// Adds a learner and starts replicating to it. Returns once the change is committed, without
+    /// waiting for the learner to catch up. Does nothing if the node is already a member.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -40,8 +39,8 @@ impl Raft {
         self.append(add).await
     }
 
-    /// Promotes a learner to voter. Checks that it answers and has nearly all of the log, because a
-    /// lagging voter could stall the quorum. Autopilot decides how long it must have been stable.
+    /// Promotes a learner to voter. The learner must be responsive and nearly caught up, because a
+    /// lagging voter could stall the quorum. Waiting for it to be stable is left to autopilot.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -65,8 +64,8 @@ impl Raft {
     }
 
     /// Removes a voter or learner from the configuration; an unknown node is not an error. The
-    /// caller must check that the rest keeps a quorum. A leader that removes itself leads until the
-    /// change is committed, and then hands over.
+    /// caller must check that the remaining voters can form a quorum. A leader that removes itself
+    /// steps down once the change is committed.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -105,8 +104,8 @@ impl Raft {
         confirmed(changing).await
     }
 
-    /// Hands leadership to the given voter, or else to the most up-to-date voter, and waits until
-    /// another node is known to lead. From the call on this node takes no writes in its term.
+    /// Transfers leadership to `to`, or by default to the most up-to-date voter, and waits until a
+    /// new leader is known. Once the transfer starts, this node accepts no more writes in its term.
     ///
     /// # Errors
     /// See [`TransferError`].
@@ -150,7 +149,8 @@ impl Raft {
         }
     }
 
-    /// Whether a peer answered within two leases. One lease would be too short on a slow link.
+    /// Whether a peer responded within twice the lease duration. On a slow link, a healthy peer's
+    /// last response can be more than one lease old.
     fn is_answering(&self, peer: &PeerStatus) -> bool {
         let recent = self.inner.timers.lease() * 2;
         peer.last_answer.is_some_and(|ago| ago <= recent)
@@ -186,7 +186,7 @@ impl Raft {
     }
 }
 
-/// A configuration, to be edited.
+/// An editable copy of the raft configuration.
 struct Members {
     voters: BTreeSet<RaftId>,
     nodes: BTreeMap<RaftId, Peer>,

@@ -5,10 +5,10 @@
 //! nothing about membership: [`Raft::initialize`] is called only by the bootstrap protocol, and
 //! peers are added, promoted and removed by the leading agent.
 //!
-//! This module does not know sockets or gossip. Messages leave by [`Transport`] and arrive by
-//! [`Raft::handle`]. Each names the raft node it is meant for and is refused by any other. The
-//! frame that carries a message also names the cluster id. Together these checks keep a wiped
-//! server from answering for its former self, and the logs of two clusters from mixing.
+//! This module does not depend on sockets or gossip. Messages are sent through [`Transport`] and
+//! received through [`Raft::handle`]. Each message carries its target's raft id, and any other node
+//! rejects it, so a wiped server cannot respond under its old id. The enclosing RPC frame carries
+//! the cluster id, so the logs of two clusters cannot mix.
 //!
 //! Comments about openraft's behaviour refer to version 0.10.0-alpha.37.
 //!

@@ -31,7 +31,7 @@ pub enum OfflineError {
     /// A snapshot cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The log was written by another raft node: somebody mixed up data directories.
+    /// The log was written by another raft node, so data directories were mixed up.
     #[error("the raft log below {} belongs to raft node {owner}, not to {own}", dir.display())]
     Foreign {
         /// The data directory.
@@ -58,15 +58,15 @@ pub enum OfflineError {
 /// How much of the log is applied to the new snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
-    /// The whole log. Entries that may or may not have been committed count as committed. For a
-    /// server that continues alone.
+    /// The whole log, treating every entry as committed. Use this when the server becomes the only
+    /// voter.
     Last,
     /// Up to the known commit index or the last configuration entry, whichever is later. The rest
     /// stays in the log for the new voters to commit or discard.
     Committed,
 }
 
-/// A server of a raft configuration on disk.
+/// A member of the stored raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredPeer {
     /// The raft node.
@@ -77,12 +77,12 @@ pub struct StoredPeer {
     pub is_voter: bool,
 }
 
-/// What the raft data of a stopped server holds.
+/// A summary of a stopped server's raft data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
-    /// The term in which it voted last; 0 if it never did.
+    /// The term of the server's last vote; 0 if it never voted.
     pub term: u64,
-    /// Index and term of the last entry, in the log or in the snapshot; none if there is none.
+    /// Index and term of the last entry in the log or the snapshot, if any.
     pub last: Option<(u64, u64)>,
     /// Index and term of the last entry that the snapshot covers.
     pub snapshot: Option<(u64, u64)>,
@@ -90,12 +90,12 @@ pub struct Stored {
     pub committed: Option<u64>,
     /// The last configuration, committed or not, sorted by name.
     pub peers: Vec<StoredPeer>,
-    /// The log ends in a record that was cut off. It was never acknowledged.
+    /// Whether the log ends in a partly written record, which was never acknowledged.
     pub is_torn: bool,
 }
 
 impl Stored {
-    /// One server of the configuration.
+    /// Looks up a member of the configuration by id.
     pub fn peer(&self, id: RaftId) -> Option<&StoredPeer> {
         self.peers.iter().find(|peer| peer.id == id)
     }
@@ -107,7 +107,7 @@ impl Stored {
     }
 }
 
-/// Looks at the raft data below a data directory; changes nothing. Blocks.
+/// Inspects the raft data in a data directory without modifying it. Blocks.
 ///
 /// # Errors
 /// Any [`OfflineError`] except `Nothing`.
@@ -125,7 +125,8 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
     })
 }
 
-/// Writes the state, up to an entry of the log, as a snapshot of another configuration. Blocks.
+/// Replays the log as far as `upto` specifies, and writes the resulting state as a snapshot with
+/// `peers` as its raft configuration. Blocks.
 ///
 /// # Errors
 /// See [`OfflineError`]. The existing data is unchanged after an error.
@@ -200,7 +201,7 @@ impl Replay {
 /// Log and snapshot of one server.
 struct Data {
     scan: Scan,
-    /// What the snapshot holds.
+    /// The state from the newest snapshot, where replay starts.
     start: Replay,
 }
 
@@ -236,7 +237,7 @@ impl Data {
         self.scan.committed.max(self.start.applied)
     }
 
-    /// Where the new snapshot ends.
+    /// The last log entry that the new snapshot will cover.
     fn end(&self, dir: &Path, upto: Upto) -> Result<Option<LogId>, OfflineError> {
         let end = match upto {
             Upto::Last => self.last(),

@@ -25,7 +25,7 @@ use super::network::{Connector, Inbox};
 use super::type_config::{Peer, TypeConfig};
 use crate::types::RaftId;
 
-/// The part of openraft's status that changes with votes, leaders and configurations only.
+/// Watches the openraft metrics that change only with the vote, the leader or the membership.
 type Node = openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
 /// Drives the timers of one raft node.
@@ -41,9 +41,10 @@ pub(super) struct Pace {
 struct Quiet {
     /// The earliest time at which this node may vote after starting.
     since: Instant,
-    /// When a leader was heard last.
+    /// When this node last heard from a leader.
     heard: Option<Instant>,
-    /// The leader's process is gone, or no leader is known, so no extra wait applies.
+    /// Whether the leader is unknown or known to be gone. If so, the election starts without the
+    /// grace period for a slow leader.
     is_gone: bool,
     /// When this voter last granted a vote or started an election.
     voted: Option<Instant>,
@@ -74,11 +75,11 @@ struct Seat {
 }
 
 impl Pace {
-    /// Runs until raft ends.
+    /// Runs until raft stops.
     pub(super) async fn run(self) {
         let mut node = self.raft.server_metrics();
         let mut voted = None;
-        // Both return `None` once raft has stopped.
+        // `follow` and `lead` return `None` once raft has stopped.
         while self.follow(&mut node, voted).await.is_some() && self.lead(&mut node).await.is_some()
         {
             // Give the candidate that deposed this leader time to win.
@@ -99,7 +100,7 @@ impl Pace {
         Some(())
     }
 
-    /// Stands for election whenever it is this node's turn, until it leads.
+    /// Runs the election timer until this node becomes the leader.
     async fn follow(&self, node: &mut Node, voted: Option<Instant>) -> Option<()> {
         let mut quiet = Quiet {
             since: self.inbox.votes_from(),
@@ -124,8 +125,8 @@ impl Pace {
         Some(())
     }
 
-    /// Waits for the next timed step (probe or election) and takes it, unless a leader is heard
-    /// first.
+    /// Waits for the election timeout, probing the silent leader on the way, and then starts an
+    /// election. Starts no election if a leader makes contact in the meantime.
     async fn wait(&self, quiet: &mut Quiet, seat: Option<Seat>) -> Option<()> {
         let Some(seat) = seat else {
             return std::future::pending().await;
@@ -155,8 +156,9 @@ fn leads(node: &Node) -> bool {
     node.borrow_watched().state == ServerState::Leader
 }
 
-/// This node's position in the election order; `None` if it is not a voter. A leader heard since
-/// startup is skipped, because the election would replace it.
+/// This node's position in the election order; `None` if it is not a voter. If this node has heard
+/// from a leader since startup (`is_led`), that leader is left out of the order, because the
+/// election is meant to replace it.
 fn seat(node: &Node, is_led: bool) -> Option<Seat> {
     let node = node.borrow_watched();
     let membership = &node.membership_config;

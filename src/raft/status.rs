@@ -19,13 +19,13 @@ use crate::types::RaftId;
 /// The role of a raft node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerState {
-    /// The node takes entries and has no vote; also a node that belongs to no cluster yet.
+    /// The node receives entries but does not vote, or has not joined a cluster yet.
     Learner,
-    /// The node takes entries and votes.
+    /// The node receives entries and votes.
     Follower,
     /// The node stands for election.
     Candidate,
-    /// The node leads.
+    /// The node is the leader.
     Leader,
     /// The node was shut down, or failed.
     Shutdown,
@@ -50,16 +50,16 @@ pub struct Status {
     pub id: RaftId,
     /// The node's role.
     pub state: ServerState,
-    /// The node's term; 0 before it ever gave a vote or heard a leader.
+    /// The node's term; 0 until it first votes or hears from a leader.
     pub term: u64,
-    /// The known leader of its term. `None` once the leader has been silent, or without a quorum,
-    /// for four leases.
+    /// The leader of the current term, if known. `None` once the leader has been silent, or without
+    /// a quorum, for four times the lease duration (2 s by default).
     pub leader: Option<(RaftId, Peer)>,
-    /// Index and term of the node's last log entry; none while there is none. The first index is 0.
+    /// Index and term of the node's last log entry, if any. The first index is 0.
     pub last_log: Option<(u64, u64)>,
     /// Index up to which the node knows entries to be committed.
     pub commit: Option<u64>,
-    /// Index up to which entries are in the node's state.
+    /// Index of the last entry applied to the node's state.
     pub applied: Option<u64>,
     /// Index and term of the last entry that the node's snapshot covers.
     pub snapshot: Option<(u64, u64)>,
@@ -85,9 +85,9 @@ pub struct PeerStatus {
     pub peer: Peer,
     /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
-    /// Last index the node is known to have; only the leader knows.
+    /// Index of the last entry replicated to this peer. Known only on the leader.
     pub matched: Option<u64>,
-    /// Time since the leader sent the last message that this peer answered. Known only on the
+    /// Time since the leader sent the last message that this peer acknowledged. Known only on the
     /// leader.
     pub last_answer: Option<Duration>,
 }
@@ -98,7 +98,7 @@ impl Status {
         self.state == ServerState::Leader
     }
 
-    /// One node of the configuration.
+    /// Looks up a member of the configuration by id.
     pub fn peer(&self, id: RaftId) -> Option<&PeerStatus> {
         self.peers.iter().find(|peer| peer.id == id)
     }
@@ -119,7 +119,7 @@ pub(super) type Metrics = openraft::alias::WatchReceiverOf<TypeConfig, RaftMetri
 type DataMetrics =
     openraft::alias::WatchReceiverOf<TypeConfig, openraft::metrics::RaftDataMetrics<TypeConfig>>;
 
-/// Follows the status of a raft node.
+/// Watches the status of a raft node.
 #[derive(Clone)]
 pub struct StatusWatch {
     metrics: Metrics,
@@ -150,7 +150,7 @@ impl StatusWatch {
         }
     }
 
-    /// The status now.
+    /// The current status.
     pub fn status(&self) -> Status {
         let last_log = self.data.borrow_watched().last_log.as_ref().map(place);
         let metrics = self.metrics.borrow_watched();
@@ -163,11 +163,11 @@ impl StatusWatch {
         status
     }
 
-    /// Waits for the next change. On a leader every peer's answer counts as a change, so about a
-    /// dozen come per second without any load: prefer [`Self::wait_for`].
+    /// Waits for the next change. On a leader every heartbeat response counts as a change, so this
+    /// returns about a dozen times per second even when idle. Prefer [`Self::wait_for`].
     ///
     /// # Errors
-    /// `Stopped` once raft has ended.
+    /// `Stopped` once raft has stopped.
     ///
     /// # Cancel safety
     /// No change is lost.
@@ -184,10 +184,10 @@ impl StatusWatch {
     /// Waits for a status that satisfies `is_wanted` and returns it.
     ///
     /// # Errors
-    /// `Stopped` once raft has ended.
+    /// `Stopped` once raft has stopped.
     ///
     /// # Cancel safety
-    /// Nothing is lost.
+    /// Dropping the future has no side effects.
     pub async fn wait_for(
         &mut self,
         mut is_wanted: impl FnMut(&Status) -> bool,
@@ -217,7 +217,7 @@ pub(crate) struct Contact {
     pub(crate) state: ServerState,
     /// The address of [`Status::leader`].
     pub(crate) leader: Option<SocketAddr>,
-    /// [`Status::last_contact`].
+    /// Time since the last contact with the leader; see [`Status::last_contact`].
     pub(crate) age: Option<Duration>,
 }
 

@@ -11,7 +11,8 @@ use crate::types::RaftId;
 /// Opens `raft/log` and `raft/snapshots` in the storage, or makes both in memory. Blocks.
 ///
 /// # Errors
-/// `Log`, `Snapshot`, `Restore`; `Log` also for snapshots whose log is gone.
+/// `Log`, `Snapshot` or `Restore`. `Log` is also returned if snapshots exist but the log is
+/// missing.
 pub(super) fn open_stores(
     storage: &Storage,
     own: RaftId,

@@ -1,4 +1,4 @@
-//! The types that openraft is instantiated with, and short names for what follows from them.
+//! The type parameters for openraft, and aliases for the types derived from them.
 //!
 //! One leader per term (`leader_id_std`): log ids then compare by term and index alone, as in the
 //! raft paper.
@@ -13,14 +13,15 @@ use super::error::OwnWords;
 use crate::state::{Applied, Command, State};
 use crate::types::{NodeId, RaftId};
 
-/// What the raft configuration holds about a raft node besides its id.
+/// A node's details in the raft configuration, which is keyed by raft id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// The agent that runs the raft node. It stays when a wiped agent gets a new raft id.
+    /// The id of the agent that runs the raft node. It stays the same when a wiped agent gets a new
+    /// raft id.
     pub node_id: NodeId,
     /// The agent's name, for display only.
     pub name: String,
-    /// Where the node takes raft messages; port 8300 by default.
+    /// The address at which the node receives raft messages; port 8300 by default.
     pub rpc_addr: SocketAddr,
 }
 
@@ -57,15 +58,15 @@ openraft::declare_raft_types!(
 pub(super) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 /// A log entry.
 pub(super) type Entry = openraft::alias::EntryOf<TypeConfig>;
-/// What a log entry carries.
+/// The payload of a log entry.
 pub(super) type Payload = openraft::alias::PayloadOf<TypeConfig>;
-/// Term, candidate, and whether a quorum granted.
+/// A term, the candidate voted for, and whether a quorum granted the vote.
 pub(super) type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// A raft configuration and its position in the log.
 pub(super) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// The last log id and the raft configuration included in a snapshot.
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
-/// A snapshot: what it covers, and the state itself, which costs nothing to clone.
+/// A snapshot's metadata and state. Cheap to clone.
 pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, State>;
 
 /// The size of a value in postcard, computed without writing it; `usize::MAX` if it cannot be

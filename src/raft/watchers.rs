@@ -26,7 +26,7 @@ struct Waiting {
     next_id: u64,
     by_topic: HashMap<Topic, Waiters>,
     by_prefix: HashMap<String, Waiters>,
-    /// How many prefixes of each length are waited for.
+    /// The number of watched prefixes of each length.
     lengths: BTreeMap<usize, usize>,
 }
 
@@ -40,7 +40,8 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Returns once something was changed since the call before, or since the watch was made.
+    /// Waits until the watched data has changed since the previous call, or since the watch was
+    /// created.
     ///
     /// # Cancel safety
     /// No change is lost if the future is dropped.

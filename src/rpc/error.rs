@@ -1,4 +1,4 @@
-//! What goes wrong between two agents, and whether the request may have run.
+//! RPC errors, and whether the failed request may have run.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,31 +10,31 @@ use super::{Conflict, HelloError, Refusal};
 /// Whether a failed request may have run, which tells the caller if a retry is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// The request was certainly not run. Sending it again, here or elsewhere, is safe.
+    /// The request was not run. It is safe to retry on the same agent or on another.
     NotSent,
     /// The request may have run, or may yet run.
     Unknown,
-    /// The other agent's service answered, with a refusal.
+    /// The remote service received the request and refused it.
     Answered,
 }
 
-/// An error of a request or of the server port.
+/// A failure to complete a request or to bind the server port.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RpcError {
-    /// The server port is taken.
+    /// The server port is already in use.
     #[error(
         "listen on {addr} for other agents: another process has the address; stop it, or choose \
          another port with -server-port (ports.server)"
     )]
     AddressInUse {
-        /// The address asked for.
+        /// The address to bind.
         addr: SocketAddr,
     },
     /// The server port cannot be opened for another reason.
     #[error("listen on {addr} for other agents; the address is set by -bind and -server-port")]
     Bind {
-        /// The address asked for.
+        /// The address to bind.
         addr: SocketAddr,
         /// The I/O error.
         source: Arc<io::Error>,
@@ -44,7 +44,7 @@ pub enum RpcError {
     Unreachable {
         /// The address dialled.
         addr: SocketAddr,
-        /// The I/O error; `TimedOut` if there was no answer.
+        /// The I/O error; `TimedOut` if there was no response.
         source: Arc<io::Error>,
     },
     /// The handshake failed: the other end is not a compatible agent.
@@ -52,33 +52,33 @@ pub enum RpcError {
     Hello {
         /// The address dialled.
         addr: SocketAddr,
-        /// What is wrong with it.
+        /// Why the handshake failed.
         source: HelloError,
     },
     /// The two agents belong to different clusters.
     #[error("{conflict}")]
     ClusterConflict {
-        /// Both sides, with names and ids.
+        /// The names and ids of both agents.
         conflict: Arc<Conflict>,
-        /// `NotSent`, unless the conflict was detected only in the answer.
+        /// `NotSent`, unless the conflict was detected only in the response.
         outcome: Outcome,
     },
-    /// The connection broke before the answer was there.
+    /// The connection was lost before the response arrived.
     #[error("connection to {addr} broke")]
     Broken {
         /// The other agent.
         addr: SocketAddr,
         /// `NotSent` if the request was still queued or the listener declined it while stopping.
         outcome: Outcome,
-        /// How the connection broke.
+        /// The I/O error.
         source: Arc<io::Error>,
     },
-    /// The deadline passed before the answer was there.
+    /// The request timed out.
     #[error("no answer from {addr} within {} ms", deadline.as_millis())]
     Deadline {
         /// The other agent.
         addr: SocketAddr,
-        /// The time that was given.
+        /// The request's timeout.
         deadline: Duration,
         /// `NotSent` if the request was still queued.
         outcome: Outcome,
@@ -89,7 +89,7 @@ pub enum RpcError {
         /// The other agent.
         addr: SocketAddr,
     },
-    /// The request is larger than a frame may be.
+    /// The request exceeds the maximum payload size of a frame.
     #[error("a request of {bytes} bytes to {addr} is larger than {max_bytes}")]
     Large {
         /// The intended receiver.
@@ -99,18 +99,18 @@ pub enum RpcError {
         /// The size limit.
         max_bytes: usize,
     },
-    /// The other agent's service refused.
+    /// The remote service refused the request.
     #[error("the agent at {addr} refused")]
     Refused {
         /// The other agent.
         addr: SocketAddr,
-        /// The reason it gave.
+        /// The service's reason.
         source: Refusal,
     },
 }
 
 impl RpcError {
-    /// What became of the request.
+    /// Whether the request may have run.
     pub const fn outcome(&self) -> Outcome {
         match self {
             Self::AddressInUse { .. }

@@ -1,7 +1,7 @@
 //! Encodes and decodes frames.
 //!
-//! A frame is read into a buffer that grows with what arrives, never with what a peer claims: the
-//! claimed length is only compared with the bound and with what is there.
+//! The read buffer grows only as data arrives. The declared length is never used to allocate, so a
+//! peer cannot exhaust memory by declaring a large frame.
 
 use std::io;
 
@@ -10,9 +10,9 @@ use tokio_util::codec::Decoder;
 
 use crate::types::ClusterId;
 
-/// Bytes of a frame's length field.
+/// Size of a frame's length field, in bytes.
 const LENGTH_BYTES: usize = 4;
-/// Bytes of a frame before its payload: length, kind, request id, cluster.
+/// Size of a frame's header, in bytes: length, kind, request id and cluster id.
 pub(super) const HEAD_BYTES: usize = LENGTH_BYTES + 1 + 8 + 16;
 /// Initial size of a connection's read buffer, in bytes. One read can fetch many small frames, such
 /// as heartbeats and writes of a few hundred bytes.
@@ -21,19 +21,19 @@ pub(super) const READ_BYTES: usize = 16 << 10;
 /// on to the memory of its largest frame.
 const KEEP_BYTES: usize = 1 << 20;
 
-/// What a frame is.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A request; its id is new on this connection.
+    /// A request. Its id is unique within the connection.
     Request,
-    /// The answer to the request of the same id.
+    /// The response to the request with the same id.
     Answer,
     /// The service refused; the payload is the reason as text.
     Refusal,
-    /// The agents are in different clusters; the frame names the listener's. The request was not
-    /// run.
+    /// The agents are in different clusters, so the request was not run. The frame carries the
+    /// listener's cluster id.
     Conflict,
-    /// Too many requests run. The request was not run.
+    /// The listener is at its limit of concurrent requests, so the request was not run.
     Busy,
     /// The listener is stopping and will not run requests from this id on. Earlier requests are
     /// still answered.
@@ -65,14 +65,13 @@ impl Kind {
     }
 }
 
-/// A frame that breaks the protocol. It ends the connection, since nothing after it can be
-/// understood.
+/// A protocol violation. The connection is closed, because the rest of the stream cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
-    /// The claimed length is out of bounds.
+    /// The declared length is out of bounds.
     #[error("a frame claims {claimed} bytes, but must have between {least} and {most}")]
     Length {
-        /// The length that the frame claims.
+        /// The length declared in the frame's header.
         claimed: usize,
         /// The length of a frame without payload.
         least: usize,
@@ -84,21 +83,18 @@ pub(super) enum FrameError {
     Kind(u8),
 }
 
-/// One frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Frame {
-    /// What the frame is.
     pub(super) kind: Kind,
-    /// Which request the frame belongs to.
+    /// The id of the request that the frame belongs to.
     pub(super) id: u64,
     /// The sender's cluster, if it has joined one.
     pub(super) cluster: Option<ClusterId>,
-    /// What the frame carries.
     pub(super) payload: Bytes,
 }
 
 impl Frame {
-    /// Writes everything but the payload.
+    /// Writes the frame's header.
     pub(super) fn put_head(&self, out: &mut BytesMut) {
         let length = HEAD_BYTES - LENGTH_BYTES + self.payload.len();
         // Payloads are bounded far below 4 GiB before they get here; a larger length would be
@@ -110,7 +106,7 @@ impl Frame {
     }
 }
 
-/// Cuts frames out of a byte stream.
+/// Splits a byte stream into frames.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameDecoder {
     /// The largest payload accepted, in bytes.
@@ -118,7 +114,8 @@ pub(super) struct FrameDecoder {
 }
 
 impl FrameDecoder {
-    /// Length of the frame at the front without its length field, once four bytes are there.
+    /// Reads and validates the next frame's length, which excludes the length field itself. Returns
+    /// `None` until all four bytes of the field have arrived.
     fn length(self, mut front: &[u8]) -> Result<Option<usize>, FrameError> {
         if front.len() < LENGTH_BYTES {
             return Ok(None);

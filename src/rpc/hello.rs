@@ -1,8 +1,8 @@
-//! The handshake: each side of a connection starts by sending a hello, the caller first.
+//! The handshake. Each side sends a hello message with its identity, the connecting side first.
 //!
-//! A listener says nothing before it has read a hello whose magic is right, so that a port scan
-//! learns neither names nor ids. The prelude (magic, version, length) is the same in every version
-//! of the protocol, so that a mismatch can be reported with both versions.
+//! A listener sends its identity only after it has read a hello with the correct magic bytes, so a
+//! port scan reveals no names or ids. The prelude (magic, version, length) is the same in every
+//! protocol version, so that a version mismatch can be reported with both versions.
 
 use std::io;
 
@@ -15,21 +15,21 @@ use crate::tls::{self, Fault};
 /// The first bytes of every connection. They differ from Consul's first byte (0 to 9) and from that
 /// of a TLS handshake (`0x16`).
 const MAGIC: [u8; 4] = *b"qrte";
-/// The first byte of the magic, which identifies a plaintext caller.
+/// The first magic byte, which distinguishes a plaintext connection from TLS.
 pub(super) const FIRST_BYTE: u8 = b'q';
-/// The version of the protocol. Frames and payloads of another version are not understood.
+/// The protocol version. Different versions are incompatible.
 const VERSION: u16 = 1;
-/// Bytes of magic, version and length.
+/// Size of the hello's fixed header (magic, version and length), in bytes.
 const PRELUDE_BYTES: usize = 8;
-/// The longest body accepted: two names of 128 bytes, two ids of up to 19 bytes, and room for later
-/// versions.
+/// Maximum size of a hello's body. It fits two names of 128 bytes and two ids of up to 19 bytes,
+/// with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
 
 /// Why the handshake failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HelloError {
-    /// The first bytes are not ours: another program listens or calls.
+    /// The magic bytes do not match, so the peer is not a Quorate agent.
     #[error("the other end is not a quorate agent's server port")]
     Stranger,
     /// The other agent speaks another version of the protocol.
@@ -41,16 +41,16 @@ pub enum HelloError {
     /// The hello is invalid.
     #[error("malformed handshake message: {why}")]
     Malformed {
-        /// What is wrong with it.
+        /// What is wrong with the message.
         why: &'static str,
     },
-    /// The connection ended or broke within the hello.
+    /// The connection was closed or lost during the handshake.
     #[error("the connection ended during the handshake: {0}")]
     Ended(io::ErrorKind),
     /// The hello did not arrive in time.
     #[error("the handshake timed out")]
     Slow,
-    /// The two agents do not agree about TLS.
+    /// The TLS handshake failed, or only one side uses TLS.
     #[error("{0}")]
     Tls(Fault),
 }
@@ -79,8 +79,8 @@ pub(super) async fn send(
     write(to, &out).await
 }
 
-/// Answers a TLS caller with only the prelude, which is not valid TLS. The caller learns that a
-/// plaintext agent listens here, but not its identity.
+/// Sends a hello without a body, in response to a TLS handshake when TLS is not configured here.
+/// The peer learns that this agent expects plaintext, but not the agent's identity.
 ///
 /// # Errors
 ///

@@ -18,7 +18,7 @@ use crate::types::{ClusterId, Datacenter, NodeId, NodeName, Reason};
 /// The identity that an agent sends in its hello.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
-    /// The node.
+    /// The agent's node id.
     pub node_id: NodeId,
     /// The agent's name.
     pub name: NodeName,
@@ -40,12 +40,12 @@ impl fmt::Display for Party {
     }
 }
 
-/// The agent at the other end of a connection, as it was when it said hello.
+/// The agent at the other end of a connection, as of the handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
-    /// The identity in its hello.
+    /// The identity that the peer sent in the handshake.
     pub party: Party,
-    /// Its end of the connection: the address dialled, or the one it dialled from.
+    /// The peer's socket address. For an inbound connection, this is its source address.
     pub addr: SocketAddr,
 }
 
@@ -54,19 +54,19 @@ pub struct Remote {
 pub struct Caller {
     /// The agent at the other end.
     pub remote: Arc<Remote>,
-    /// The caller's cluster at the time of this request, which may be newer than the one in its
-    /// hello.
+    /// The sender's cluster id at the time of this request. It may have joined a cluster since the
+    /// handshake.
     pub cluster: Option<ClusterId>,
     /// Whether the caller may act as a server: it has a server certificate, or none is required.
     pub may_be_server: bool,
 }
 
-/// Two agents of different clusters met.
+/// A connection or request between agents that have different cluster ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// This agent, with the cluster it was in.
+    /// This agent's identity at the time of the conflict.
     pub own: Party,
-    /// The other agent, with the cluster it was in.
+    /// The other agent's identity at the time of the conflict.
     pub other: Party,
     /// The other agent's address.
     pub addr: SocketAddr,
@@ -82,7 +82,7 @@ impl fmt::Display for Conflict {
 /// The cluster conflicts so far, whichever side detected them.
 #[derive(Debug, Clone, Default)]
 pub struct Conflicts {
-    /// Refusals since the start, of connections and of requests.
+    /// The number of connections and requests rejected for a cluster conflict since startup.
     pub count: u64,
     /// The most recent conflict.
     pub last: Option<Arc<Conflict>>,
@@ -102,7 +102,8 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// An identity whose cluster is read afresh for every frame.
+    /// Creates an identity. `cluster` is read for every frame, so a change applies to open
+    /// connections too.
     pub fn new(
         node_id: NodeId,
         name: NodeName,
@@ -135,7 +136,7 @@ impl Identity {
         self
     }
 
-    /// The certificates in force.
+    /// The current TLS configuration.
     pub(super) const fn tls(&self) -> &Tls {
         &self.tls
     }
@@ -145,12 +146,12 @@ impl Identity {
         self.conflicts.subscribe()
     }
 
-    /// The cluster as of now.
+    /// The current cluster id.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
         *self.cluster.borrow()
     }
 
-    /// What a hello says, with the cluster as of now.
+    /// The identity to send in a handshake, with the current cluster id.
     pub(super) fn party(&self) -> Party {
         Party {
             node_id: self.node_id,
@@ -165,7 +166,7 @@ impl Identity {
     ///
     /// # Errors
     ///
-    /// The conflict, counted and reported.
+    /// The conflict, which has already been counted and logged.
     pub(super) fn admit(
         &self,
         remote: &Remote,

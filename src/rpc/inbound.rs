@@ -1,4 +1,5 @@
-//! The listener's side of one connection: requests in, answers out, in the order they are ready.
+//! Serves one inbound connection. Requests run concurrently, and responses are sent in order of
+//! completion.
 
 use std::io;
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use super::outbox::{Outbox, let_others_queue};
 use super::{Caller, Refusal, Remote, Service};
 use crate::host::Stream;
 
-/// The longest reason of a refusal that is sent, in bytes.
+/// Maximum length of a [`Refusal`] reason on the wire, in bytes. Longer reasons are truncated.
 const REASON_BYTES_MAX: usize = 4 << 10;
 
-/// A request that was run.
+/// A completed request.
 struct Done {
     id: u64,
     /// Size of the request, to subtract from `running_bytes`.
@@ -26,7 +27,7 @@ struct Done {
     answer: Result<Bytes, Refusal>,
 }
 
-/// One connection that passed the hello.
+/// An inbound connection that has completed the handshake.
 pub(super) struct Inbound<S> {
     door: Arc<Door<S>>,
     remote: Arc<Remote>,
@@ -52,9 +53,10 @@ impl<S: Service> Inbound<S> {
         }
     }
 
-    /// Serves until the caller closes the connection or it is idle for twice the idle time.
-    /// Requests still running then finish unanswered. On shutdown it notifies the caller, which
-    /// closes after the last answer; closing from this side could lose that answer.
+    /// Serves until the peer closes the connection or it is idle for twice `Limits::idle`. Requests
+    /// still running then finish, but their responses are dropped. On shutdown, sends `Closing` and
+    /// lets the peer close the connection, because closing from this side could lose the last
+    /// response.
     pub(super) async fn run(mut self, stream: Stream) -> io::Result<()> {
         let ended = self.serve(stream).await;
         while let Some(done) = self.running.join_next().await {
@@ -81,8 +83,8 @@ impl<S: Service> Inbound<S> {
                 frame = frames.next(), if self.has_room() => {
                     let Some(frame) = frame else { return Ok(()) };
                     last_frame = Instant::now();
-                    // Ignore requests that crossed our `Closing` frame. That frame tells the caller
-                    // that they were not run.
+                    // Ignore requests that arrive after we queued `Closing`. That frame informs the
+                    // peer that they were not run.
                     if !stopping {
                         self.take(frame?)?;
                     }
@@ -161,7 +163,7 @@ impl<S: Service> Inbound<S> {
         Ok(())
     }
 
-    /// Queues the answer to a finished request, and any other answers that are ready.
+    /// Queues the response to a finished request, and any other responses that are ready.
     fn answer(&mut self, done: Result<Done, JoinError>) {
         let mut next = Some(done);
         while let Some(done) = next {

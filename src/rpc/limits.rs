@@ -4,44 +4,46 @@ use std::time::Duration;
 
 use crate::host::descriptor_share;
 
-/// Sizes, counts and times that nothing from outside can exceed. [`Limits::default`] applies in an
-/// agent; tests use smaller limits.
+/// Size limits, concurrency limits and timeouts for RPC connections. Agents use
+/// [`Limits::default`]; tests use smaller limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// The largest payload of a frame, in bytes. Default 64 MiB: the largest single thing sent is
-    /// a snapshot of the state, which lives in memory. Both sides must agree on it.
+    /// Maximum payload size of a frame, in bytes. Default 64 MiB, to leave room for the largest
+    /// payloads, which are snapshots of the in-memory state. Both sides must use the same limit.
     pub payload_bytes: usize,
-    /// Connections served at once; the next one is closed. Default 4,096: four times what a
-    /// thousand agents need. Connections that send nothing are closed after the `hello` timeout.
-    /// Never more than a third of the file descriptors that the process may hold.
+    /// Maximum number of inbound connections; further connections are closed at once. Default 4,096
+    /// (four times what a thousand agents need), capped at a third of the process's file descriptor
+    /// limit. Connections that send nothing are closed after the `hello` timeout.
     pub connections: usize,
-    /// Requests running at once for one connection; the next one is answered "busy". Default
-    /// 65,536, since a client agent forwards every blocking query over one connection.
+    /// Maximum number of concurrent requests per connection; further requests get a "busy"
+    /// response. Default 65,536, since a client agent forwards all its blocking queries over one
+    /// connection.
     pub running: usize,
-    /// Requests running at once for all connections. Default 262,144.
+    /// Maximum number of concurrent requests across all connections. Default 262,144.
     pub running_total: usize,
-    /// Payload bytes of the requests running for one connection; above it no more is read until
-    /// one ends. Default 128 MiB: two frames of the largest size.
+    /// Maximum total payload size of a connection's running requests. At the limit, reading pauses
+    /// until a request completes. Default 128 MiB, which is two frames of maximum size.
     pub running_bytes: usize,
-    /// Bytes that wait to be written to one connection; above it no more requests are accepted.
-    /// Default 1 MiB, about a second at 10 Mbit/s; one frame more may wait.
+    /// Maximum number of bytes queued for writing on a connection, which one frame may overshoot.
+    /// At the limit, no more requests are accepted. Default 1 MiB, about a second at 10 Mbit/s.
     pub unsent_bytes: usize,
     /// How many requests a pool queues for one connection. Default 1,024.
     pub queued: usize,
-    /// Timeout for connecting. Default 2 s: a lost SYN is repeated after 1 s (RFC 6298, section 2)
-    /// and the next time after 3 s, when dialling afresh is quicker.
+    /// Timeout for connecting. Default 2 s. TCP retransmits a lost SYN after 1 s (RFC 6298,
+    /// section 2) and again after 3 s, so reconnecting is faster than waiting for the second
+    /// retransmission.
     pub connect: Duration,
     /// Timeout for reading the other side's hello after connecting. Default 5 s.
     pub hello: Duration,
-    /// How long a write may make no progress before the connection is given up. Default 30 s: a
-    /// stopped process may come back, a vanished one must not hold memory for the quarter of an
-    /// hour that TCP would.
+    /// How long a write may make no progress before the connection is closed. Default 30 s. This
+    /// lets a paused peer resume, but frees a dead peer's buffers long before TCP's own timeout of
+    /// about 15 minutes.
     pub stall: Duration,
-    /// How long a caller keeps a connection that nobody uses. Default 5 min. A listener keeps it
-    /// twice as long, so that the side that would lose a request is not the one to close.
+    /// How long a pool keeps an idle connection open. Default 5 min. A listener waits twice as
+    /// long, because closing from its side could lose a request that is in flight.
     pub idle: Duration,
-    /// How long requests that run may go on after the listener was told to stop. Default 1 s.
+    /// How long running requests may continue after the listener starts to shut down. Default 1 s.
     pub drain: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! The caller's side of an established connection: sends requests and delivers their answers.
+//! An established outbound connection: sends requests and delivers their responses.
 //!
 //! Owns the socket and the table of pending requests. Every waiter is notified when the connection
 //! ends, whatever the cause.
@@ -22,27 +22,28 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// Cancelled waiters are swept out when the table reaches this size, and again each time it
-/// doubles.
+/// Cancelled requests are removed from the table of pending requests when it reaches this size, and
+/// again each time it doubles.
 const SWEEP_MIN: usize = 64;
 
-/// A request that has left the queue and awaits its answer.
+/// A request that has left the queue and awaits its response.
 struct Waiter {
     /// The cluster id that we sent with the request.
     cluster: Option<ClusterId>,
     reply: oneshot::Sender<Result<Bytes, RpcError>>,
 }
 
-/// A connection that passed the hello.
+/// An outbound connection that has completed the handshake.
 pub(super) struct Link<'a> {
     dialler: &'a Dialler,
     remote: Remote,
     waiting: HashMap<u64, Waiter>,
     sweep_at: usize,
     next_id: u64,
-    /// The listener takes no more requests.
+    /// Whether the connection is draining: it sends no new requests and waits for pending
+    /// responses.
     is_closing: bool,
-    /// Whether a request on this connection has been answered.
+    /// Whether a request has succeeded, which shows that the peer accepts our certificate.
     is_proven: bool,
     outbox: Outbox,
 }
@@ -81,7 +82,7 @@ impl<'a> Link<'a> {
         error.kind().into()
     }
 
-    /// Moves frames until nobody uses the connection any more, or it breaks.
+    /// Sends and receives frames until the connection fails or is no longer used.
     async fn exchange(
         &mut self,
         stream: Stream,
@@ -140,7 +141,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Puts a request into the outbox, unless its caller gave it up.
+    /// Queues a request for writing, unless it has been cancelled.
     fn take_up(&mut self, request: Outgoing) {
         if request.claimed.swap(true, Ordering::AcqRel) {
             return;
@@ -166,13 +167,13 @@ impl<'a> Link<'a> {
         );
     }
 
-    /// Forgets waiters that gave up.
+    /// Removes cancelled requests from the table of pending requests.
     fn sweep(&mut self) {
         self.waiting.retain(|_id, waiter| !waiter.reply.is_closed());
         self.sweep_at = SWEEP_MIN.max(self.waiting.len().saturating_mul(2));
     }
 
-    /// Delivers an answer to its waiter.
+    /// Delivers a response to its waiter.
     fn hand_back(&mut self, frame: Frame) -> io::Result<()> {
         self.dialler.heard.fetch_add(1, Ordering::Relaxed);
         if frame.kind == Kind::Request {
@@ -185,7 +186,7 @@ impl<'a> Link<'a> {
             self.give_back(frame.id);
             return Ok(());
         }
-        // Nobody waits if the caller gave up.
+        // The waiter may be missing if the request was cancelled.
         if let Some(waiter) = self.waiting.remove(&frame.id) {
             let answer = self.judge(frame, waiter.cluster);
             self.heed(&answer);
@@ -214,7 +215,8 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Stops accepting requests, and fails those from id `from` on, which the listener did not run.
+    /// Handles a `Closing` frame: stops accepting requests, and fails the pending requests with an
+    /// id of `from` or higher, which the listener did not run.
     fn give_back(&mut self, from: u64) {
         self.is_closing = true;
         let not_sent = RpcError::Broken {
@@ -240,7 +242,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Converts an answer frame to the result of its request.
+    /// Converts a response frame to the result of its request.
     fn judge(&self, frame: Frame, ours: Option<ClusterId>) -> Result<Bytes, RpcError> {
         let Frame {
             kind,

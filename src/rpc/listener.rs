@@ -17,8 +17,8 @@ use super::{HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream};
 use crate::tls::{self, Accepted, Fault, TLS_FIRST_BYTE};
 
-/// The pause after a failed accept, usually for lack of file descriptors. Long enough not to spin,
-/// short enough not to be noticed.
+/// Backoff after a failed accept, which usually means that file descriptors ran out. It avoids a
+/// busy loop without noticeably delaying connections.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
 /// A bound server port.
@@ -31,8 +31,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds the address; port 0 takes a free one. From here on others may connect, and wait
-    /// until [`Listener::serve`] runs. Called in a tokio runtime.
+    /// Binds the address; port 0 selects a free port. Incoming connections are queued until
+    /// [`Listener::serve`] runs. Must be called within a tokio runtime.
     ///
     /// # Errors
     ///
@@ -41,7 +41,7 @@ impl Listener {
         Self::with_limits(host, addr, identity, Limits::default())
     }
 
-    /// As [`Listener::bind`], with other limits.
+    /// Like [`Listener::bind`], with custom limits.
     ///
     /// # Errors
     ///
@@ -83,7 +83,7 @@ impl Listener {
     ///
     /// # Cancel safety
     ///
-    /// Dropping it closes the port and every connection at once.
+    /// Dropping the future closes the port and every connection at once.
     pub async fn serve<S: Service>(self, service: Arc<S>, shutdown: impl Future<Output = ()>) {
         let Self {
             socket,
@@ -146,18 +146,18 @@ async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, 
     }
 }
 
-/// What the connections of a listener share.
+/// State shared by all connections of a listener.
 #[derive(Debug)]
 pub(super) struct Door<S> {
-    /// Answers requests.
+    /// Handles requests.
     pub(super) service: Arc<S>,
     /// This agent's identity.
     pub(super) identity: Identity,
     /// The size, count and time limits.
     pub(super) limits: Limits,
-    /// One permit per request that may yet run, over all connections.
+    /// Limits concurrent requests across all connections. Each running request holds one permit.
     pub(super) running_total: Arc<Semaphore>,
-    /// Set when no more requests are to be taken.
+    /// Cancelled when the listener starts to shut down.
     pub(super) stop: CancellationToken,
 }
 
@@ -178,7 +178,8 @@ impl<S: Service> Door<S> {
                 let error = inbound.run(stream).await.err().map(tracing::field::display);
                 tracing::debug!(addr = %from, error, "connection ended");
             }
-            // The conflict is counted and reported by the identity.
+            // The peer is in another cluster. `Identity::admit` has already counted and logged
+            // that.
             Ok(None) => {}
             Err(error) => {
                 if let HelloError::Tls(fault) = &error {
@@ -189,8 +190,8 @@ impl<S: Service> Door<S> {
         }
     }
 
-    /// Reads the caller's hello and sends ours, even on a cluster conflict or version mismatch, so
-    /// that the caller can report it. Returns `None` on a conflict.
+    /// Reads the peer's hello and sends ours. Responds even on a cluster conflict or version
+    /// mismatch, so that the peer can report the cause. Returns `None` on a cluster conflict.
     async fn greet(
         &self,
         stream: Stream,
@@ -213,8 +214,9 @@ impl<S: Service> Door<S> {
         Ok(admitted.is_ok().then(|| (accepted, Arc::new(remote))))
     }
 
-    /// Detects TLS or plaintext and continues accordingly, or tells the caller that its choice is
-    /// not accepted. Returns the first byte of its hello.
+    /// Detects whether the peer uses TLS, and performs the TLS handshake if so. If our TLS settings
+    /// do not allow the peer's choice, notifies the peer and fails. Returns the first byte of the
+    /// peer's hello, and the stream.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
         let first = hello::first(&mut stream).await?;

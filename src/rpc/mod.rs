@@ -1,5 +1,5 @@
-//! Requests between agents on the server port (8300): frames over TCP, many requests at once on one
-//! connection, and a check of the cluster id that keeps clusters apart.
+//! RPC between agents on the server port (8300). Requests are multiplexed as frames over TCP, and
+//! every frame carries a cluster id so that agents of other clusters are rejected.
 //!
 //! Payloads are opaque bytes that the agent interprets. A request that may have run is never
 //! retried here; each error says whether it may have. This is not Consul's wire protocol: Consul's
@@ -12,8 +12,8 @@
 //!      ^              | waiting: id -> caller                              | connection)
 //!      +--------------+                                                    +--> Service::call
 //!
-//!  hello   "qrte" | version u16 | length u16 | postcard: node id, name, datacenter, cluster
-//!  frame   length u32 | kind u8 | request id u64 | cluster u128, 0 while blank | payload
+//!  hello   "qrte" | version u16 | length u16 | the sender's `Party`, in postcard
+//!  frame   length u32 | kind u8 | request id u64 | cluster id u128, 0 if none yet | payload
 //! ```
 //!
 //! Numbers are big-endian; `length` counts what follows it. Both sides send a hello, the caller
@@ -44,16 +44,16 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 /// Why a service refused a request, as text. A failure that the caller must handle specially
-/// belongs in the answer's payload instead.
+/// belongs in the response's payload instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refusal {
-    /// Operation, object and cause. Cut to 4 KiB on the wire.
+    /// Describes what failed and why. Truncated to 4 KiB on the wire.
     pub reason: String,
 }
 
 impl Refusal {
-    /// A refusal for a reason.
+    /// Creates a refusal with the given reason.
     pub fn new(reason: impl Into<String>) -> Self {
         Self {
             reason: reason.into(),
@@ -61,14 +61,14 @@ impl Refusal {
     }
 }
 
-/// Answers the requests that come through a [`Listener`].
+/// Handles the requests that a [`Listener`] receives.
 ///
 /// Calls run concurrently, even those of one caller. A call runs to completion even if the caller
 /// disconnects, unless the listener stops. So a service need not be cancel-safe, but it needs its
 /// own time limit. A panic ends [`Listener::serve`] with the same panic.
 pub trait Service: Send + Sync + 'static {
-    /// Answers one request. The caller is in this agent's cluster, or one of the two has no cluster
-    /// yet.
+    /// Handles one request. The listener has checked that both agents have the same cluster id, or
+    /// that at least one of them has not joined a cluster yet.
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
-//! The caller's side of a connection: its handle, dialling and the handshake.
+//! Opens outbound connections and performs their handshake.
 //!
-//! One task per connection, which begins with dialling. A request is queued from the start, while
-//! the connection is still being made, so that a slow dial outlives callers with short deadlines
-//! instead of being begun again by each. Once connected, [`Link`] moves the frames.
+//! Each connection has its own task, and requests are queued while that task is still connecting.
+//! So a slow connection attempt continues when a request times out, instead of restarting for each
+//! request. Once connected, [`Link`] sends and receives the frames.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,15 +17,14 @@ use super::link::Link;
 use super::{HelloError, Identity, Limits, Outcome, Party, Remote, RpcError, hello};
 use crate::host::{Host, Stream};
 
-/// A request on its way into a connection.
+/// A request queued for a connection.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    /// What is asked.
     pub(super) payload: Bytes,
-    /// Settles the race between the connection sending the request and the caller cancelling it:
+    /// Resolves the race between the connection sending the request and the caller cancelling it:
     /// the first to set the flag wins. If the caller wins, the request is never sent.
     pub(super) claimed: Arc<AtomicBool>,
-    /// Where the answer goes.
+    /// Delivers the response to the caller.
     pub(super) reply: oneshot::Sender<Result<Bytes, RpcError>>,
 }
 
@@ -37,7 +36,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Starts the task, which begins with dialling.
+    /// Spawns the connection's task, which connects in the background.
     pub(super) fn open(dialler: Dialler) -> Self {
         let (sender, requests) = mpsc::channel(dialler.limits.queued);
         let heard = Arc::clone(&dialler.heard);
@@ -48,7 +47,7 @@ impl Connection {
         }
     }
 
-    /// Whether the connection takes no more requests.
+    /// Whether the connection has stopped accepting requests.
     pub(super) fn is_closed(&self) -> bool {
         self.requests.is_closed()
     }
@@ -58,7 +57,7 @@ impl Connection {
         self.requests.same_channel(&other.requests)
     }
 
-    /// Frames heard from the other side so far.
+    /// The number of frames received from the peer so far.
     pub(super) fn heard(&self) -> u64 {
         self.heard.load(Ordering::Relaxed)
     }
@@ -69,17 +68,17 @@ impl Connection {
     }
 }
 
-/// The task before there is a connection.
+/// Everything a connection's task needs in order to connect to a peer.
 pub(super) struct Dialler {
     /// The address to dial.
     pub(super) addr: SocketAddr,
-    /// The host to dial from.
+    /// The local network stack, which may be simulated.
     pub(super) host: Arc<dyn Host>,
     /// This agent's identity.
     pub(super) identity: Identity,
     /// The size, count and time limits.
     pub(super) limits: Limits,
-    /// Counts the frames heard.
+    /// The number of frames received from the peer.
     pub(super) heard: Arc<AtomicU64>,
 }
 
@@ -98,7 +97,7 @@ impl Dialler {
         };
         requests.close();
         while let Some(request) = requests.recv().await {
-            // A caller that gave up needs no answer.
+            // Sending fails only if the request was cancelled, so ignore the error.
             drop(request.reply.send(Err(error.clone())));
         }
     }

@@ -1,4 +1,4 @@
-//! Frames on their way out of a connection: written many at a time, payloads never copied.
+//! A connection's write queue. Frames are batched into vectored writes without copying payloads.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -13,18 +13,19 @@ use super::frame::{Frame, HEAD_BYTES};
 /// How many frame headers are written into one allocation.
 const HEADS: usize = 64;
 
-/// With this many open requests a connection counts as busy. Raft alone has at most two.
+/// A connection with at least this many requests in flight counts as busy, and batches its writes.
+/// Raft traffic alone stays below this, with at most two.
 const BUSY_FROM: usize = 4;
 
-/// On a busy connection, lets other tasks add their frames before the next write. tokio runs a woken
-/// task next, so each frame would otherwise get a system call of its own.
+/// Yields on a busy connection, so that other tasks can queue frames before the next write. tokio
+/// runs a newly woken task first, so without yielding each frame would cost a system call.
 pub(super) async fn let_others_queue(open_requests: usize) {
     if open_requests >= BUSY_FROM {
         tokio::task::yield_now().await;
     }
 }
 
-/// What is to be written, in order.
+/// A queue of frames waiting to be written.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     /// Alternating headers and payloads, none empty. The first may be partly written.
@@ -40,7 +41,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    /// Puts a frame behind the others.
+    /// Appends a frame to the queue.
     pub(super) fn push(&mut self, frame: Frame) {
         if self.bytes == 0 {
             self.moved = Some(Instant::now());
@@ -63,8 +64,8 @@ impl Outbox {
         self.bytes > 0 || self.is_unflushed
     }
 
-    /// Writes as much as the connection takes at once; at least one byte if there is any. Flushes
-    /// after the last byte, because a TLS stream buffers its output.
+    /// Performs one write, of at least one byte unless the queue is empty. Flushes after the last
+    /// byte, because a TLS stream buffers its output.
     ///
     /// # Errors
     ///

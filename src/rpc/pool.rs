@@ -1,4 +1,4 @@
-//! Requests to other agents: one connection per address, kept, shared and replaced.
+//! A connection pool for requests to other agents, with one shared connection per address.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,7 +15,8 @@ use super::outbound::{Connection, Dialler, Outgoing};
 use super::{Identity, Limits, Outcome, RpcError};
 use crate::host::{Host, Real};
 
-/// The connections to other agents. Clones share them; the last one dropped closes them.
+/// The connections to other agents. Clones share the connections, which close when the last clone
+/// is dropped.
 ///
 /// Frames on a connection are sent in order. Use a second pool for large payloads, such as
 /// snapshots, so that they do not delay urgent ones, such as heartbeats.
@@ -33,12 +34,12 @@ struct Shared {
 }
 
 impl Pool {
-    /// A pool without connections; each is made by the first call to its address.
+    /// Creates an empty pool. A connection is opened on the first request to its address.
     pub fn new(identity: Identity) -> Self {
         Self::with_limits(identity, Limits::default())
     }
 
-    /// As [`Pool::new`], with other limits.
+    /// Like [`Pool::new`], with custom limits.
     pub fn with_limits(identity: Identity, limits: Limits) -> Self {
         Self::on(Arc::new(Real), identity, limits)
     }
@@ -55,8 +56,8 @@ impl Pool {
         }
     }
 
-    /// Sends a request to the agent at an address and waits for its answer, `deadline` at most,
-    /// dialling included. Never sends a request twice that may have run.
+    /// Sends a request to the agent at `addr` and waits for the response. `deadline` limits the
+    /// total time, including connecting. A request that may have run is never retried.
     ///
     /// # Errors
     ///
@@ -65,7 +66,7 @@ impl Pool {
     ///
     /// # Cancel safety
     ///
-    /// A call that is dropped may have been sent, and may still run on the other agent.
+    /// If the future is dropped, the request may still run on the other agent.
     pub async fn call(
         &self,
         addr: SocketAddr,
@@ -143,7 +144,7 @@ impl Pool {
         })
     }
 
-    /// The kept connection, or a new one.
+    /// Returns the pooled connection to `addr`, or opens a new connection.
     fn connection(&self, addr: SocketAddr) -> Connection {
         let mut connections = self.shared.connections();
         if let Some(connection) = connections.get(&addr)
@@ -163,9 +164,9 @@ impl Pool {
         connection
     }
 
-    /// Makes new calls open a new connection; pending calls keep the old one. After a partition,
-    /// TCP on Linux may wait two minutes to retransmit (RFC 6298, section 2.5), while a new
-    /// connection works at once.
+    /// Removes an unresponsive connection from the pool; pending requests keep using it. After a
+    /// partition, TCP on Linux may wait two minutes to retransmit (RFC 6298, section 2.5), while a
+    /// new connection works at once.
     fn retire(&self, addr: SocketAddr, silent: &Connection) {
         let mut connections = self.shared.connections();
         if connections
@@ -178,7 +179,7 @@ impl Pool {
 }
 
 impl Shared {
-    /// The lock is held for a look-up only, never over an await.
+    /// Locks the connection table. Hold the guard only for a lookup, never across an await.
     fn connections(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Connection>> {
         self.connections
             .lock()
@@ -186,7 +187,7 @@ impl Shared {
     }
 }
 
-/// When a call ends at the latest.
+/// A request's deadline, with the original timeout for error messages.
 #[derive(Debug, Clone, Copy)]
 struct Until {
     at: Instant,

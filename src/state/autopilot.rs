@@ -21,13 +21,13 @@ pub struct AutopilotEntry {
 pub struct Autopilot(Option<AutopilotEntry>);
 
 impl Autopilot {
-    /// The settings; none before the first leader wrote them.
+    /// The settings; `None` until the first leader has written them.
     pub const fn entry(&self) -> Option<&AutopilotEntry> {
         self.0.as_ref()
     }
 
-    /// Writes the settings. With `cas`, writes only if it equals their modify index; 0 matches if
-    /// there are no settings yet.
+    /// Writes the settings. If `cas` is given, it must equal the current modify index, which is 0
+    /// before the first write.
     pub(super) fn set(
         &mut self,
         index: u64,

@@ -1,9 +1,9 @@
 //! The services and checks of the catalogue, and the node details that are not in a
 //! [`NodeRecord`](super::NodeRecord).
 //!
-//! Nodes, instances and checks are found by their names in lower case, as Consul finds them. A
-//! check holds the id of its service only: name and tags are looked up when it is read, so that
-//! they are never stale.
+//! Nodes, service instances and checks are keyed in lower case, because Consul's lookups are
+//! case-insensitive. A check stores only the id of its service. The service's name and tags are
+//! looked up on each read, so they are never stale.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -21,7 +21,7 @@ use crate::types::{Check, Health, Locality, Service};
 /// Services and checks by node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Catalog {
-    /// Names of the nodes as they were registered.
+    /// Maps each lower-case node name to its spelling at registration.
     #[serde(with = "super::map")]
     names: OrdMap<Key, Key>,
     #[serde(with = "super::map")]
@@ -43,7 +43,7 @@ pub(super) struct Catalog {
     by_node: Marks,
 }
 
-/// Registered details of a node that its record has no fields for.
+/// Node attributes that [`NodeRecord`](super::NodeRecord) has no fields for.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
     /// The node's address, if it is not an IP address.
@@ -290,7 +290,7 @@ impl Catalog {
             .map(|(_, entry)| entry)
     }
 
-    /// Node and id of each instance of a service, whose name is in lower case; sorted.
+    /// The node and id of each instance of a service, sorted. `name` must be in lower case.
     pub(super) fn places<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a Key, &'a Key)> {
         let from = (Key::from(name), Key::from(""), Key::from(""));
         let rows = self
@@ -301,7 +301,7 @@ impl Catalog {
             .map(|(_, node, id)| (node, id))
     }
 
-    /// Every instance: service name in lower case, node, id; sorted.
+    /// The lower-case service name, node and id of every service instance, sorted.
     pub(super) fn all_places(&self) -> impl Iterator<Item = (&Key, &Key, &Key)> {
         self.instances
             .keys()
@@ -324,7 +324,7 @@ impl Catalog {
         !self.check_ids(&at.0, at.1.as_str()).is_empty()
     }
 
-    /// The checks of one service of a node; those of the node itself if the id is empty.
+    /// The checks of one service instance, or the node-level checks if `service_id` is empty.
     pub(super) fn checks_of(&self, node: &Key, service_id: &str) -> Vec<CheckEntry> {
         let ids = self.check_ids(node, lower(service_id).as_str());
         ids.iter()
@@ -343,7 +343,7 @@ impl Catalog {
         Some(row.check.status)
     }
 
-    /// Every check of a node, sorted by id; of all nodes if none is named.
+    /// The checks of `node`, or of all nodes if it is `None`, sorted by node and id.
     pub(super) fn checks(&self, node: Option<&Key>) -> Vec<CheckEntry> {
         let from = node.map_or(Bound::Unbounded, |node| {
             Bound::Included((node.clone(), Key::from("")))
@@ -375,12 +375,12 @@ impl Catalog {
         self.checks_index
     }
 
-    /// Last change of the instances of a service, their nodes and their checks.
+    /// Raft index of the last change to a service's instances, their nodes or their checks.
     pub(super) fn index_of_service(&self, name: &str) -> u64 {
         self.by_service.get(lower(name).as_str())
     }
 
-    /// Last change of a node, its services or its checks.
+    /// Raft index of the last change to a node, its services or its checks.
     pub(super) fn index_of_node(&self, name: &str) -> u64 {
         self.by_node.get(lower(name).as_str())
     }

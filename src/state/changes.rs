@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use super::key::Key;
 
-/// Something whose changes a query can wait for.
+/// A part of the state that a blocking query can watch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Topic {
     /// One key of the key-value store.
     Key(Key),
     /// Any node of the catalogue.
     Nodes,
-    /// One node, its services and its checks; its name in lower case.
+    /// The node with this lower-case name, including its services and checks.
     Node(Key),
     /// Any service.
     Services,
-    /// The instances of one service with their nodes and checks; its name in lower case.
+    /// The instances of the service with this lower-case name, including their nodes and checks.
     Service(Key),
     /// Any check.
     Checks,

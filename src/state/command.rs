@@ -25,16 +25,17 @@ pub enum Command {
         key: String,
         /// The new value.
         value: Bytes,
-        /// A number that clients keep beside the value.
+        /// An opaque number that clients store with the value.
         flags: u64,
-        /// Write only if the key's modify index is this; 0: only if there is no such key.
+        /// If set, write only if the key has this modify index. 0 requires that the key does not
+        /// exist.
         cas: Option<u64>,
     },
     /// Deletes a key.
     KvDelete {
         /// The key.
         key: String,
-        /// Delete only if the key's modify index is this.
+        /// If set, delete only if the key has this modify index.
         cas: Option<u64>,
     },
     /// Deletes every key that begins with the prefix.
@@ -55,15 +56,16 @@ pub enum Command {
     SetAutopilot {
         /// The complete settings.
         config: AutopilotConfig,
-        /// Write only if their modify index is this; 0: only if there are none yet.
+        /// If set, write only if the settings have this modify index. 0 requires that no settings
+        /// are stored yet.
         cas: Option<u64>,
     },
     /// Writes nodes with their services and checks. Each registration is atomic. If any are
     /// refused, the result is the first refusal.
     Register(Vec<Registration>),
-    /// Takes a node, or one service or check of it, out of the catalogue.
+    /// Removes a node, or one of its services or checks, from the catalogue.
     Deregister(Deregistration),
-    /// Begins a session.
+    /// Creates a session.
     BeginSession(Session),
     /// Ends a session and releases its locks.
     EndSession(SessionId),
@@ -73,20 +75,20 @@ pub enum Command {
         key: String,
         /// The new value.
         value: Bytes,
-        /// A number that clients keep beside the value.
+        /// An opaque number that clients store with the value.
         flags: u64,
         /// The session.
         session: SessionId,
         /// Release the lock instead of acquiring it.
         is_release: bool,
     },
-    /// Does all of the operations, or none if one fails.
+    /// Applies the operations atomically. If any operation fails, nothing changes.
     Txn(Vec<TxnOp>),
-    /// Writes the network coordinates of nodes; those that are not in the catalogue are left out.
+    /// Writes the network coordinates of nodes. Nodes that are not in the catalogue are skipped.
     SetCoordinates(Vec<(String, Coordinate)>),
     /// Stores a user event for agents to fetch.
     FireEvent(UserEvent),
-    /// Replaces the state with a saved one, in several log entries.
+    /// One step of restoring the state from a backup. A restore spans several log entries.
     Restore {
         /// A random number that all entries of one restore share.
         id: u64,
@@ -96,8 +98,9 @@ pub enum Command {
 }
 
 impl Command {
-    /// The result of the command if it locks a key during its lock delay. Delays depend on a clock,
-    /// so the leader checks them before it writes the command.
+    /// Returns the failure result if this command would lock a key during its lock delay, and
+    /// `None` otherwise. Lock delays depend on a clock, so the leader checks them before proposing
+    /// the command, to keep the state machine deterministic.
     pub(crate) fn refusal_by_lock_delay(
         &self,
         is_delayed: impl Fn(&str) -> bool,
@@ -175,7 +178,7 @@ pub struct NodeRecord {
     pub id: NodeId,
     /// The node's name.
     pub name: NodeName,
-    /// Where the node is reached.
+    /// The node's IP address.
     pub address: IpAddr,
     /// The datacenter.
     pub datacenter: String,
@@ -192,7 +195,7 @@ pub enum Applied {
     /// The `cas` condition did not hold, or the lock is not free; nothing changed.
     Mismatch,
     /// The command was refused, for example because its node or session does not exist. Nothing
-    /// changed. The text is Consul's.
+    /// changed. The error message matches Consul's.
     Refused(String),
     /// The result of a transaction.
     Txn(TxnDone),

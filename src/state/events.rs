@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::EventId;
 
-/// Events that are kept, as many as a Consul agent remembers.
+/// Maximum number of stored events. A Consul agent keeps the same number.
 const EVENTS_MAX: usize = 256;
 
 /// An event as it was fired. The filters are regular expressions or empty; each agent applies them.
@@ -17,17 +17,17 @@ pub struct UserEvent {
     pub id: EventId,
     /// The event's name.
     pub name: String,
-    /// What the event carries.
+    /// The user's payload.
     pub payload: Bytes,
-    /// Names of the nodes that the event is for.
+    /// Restricts the event to nodes whose name matches.
     pub node_filter: String,
-    /// Names of the services whose nodes the event is for.
+    /// Restricts the event to nodes that run a service whose name matches.
     pub service_filter: String,
-    /// Tags that these services have.
+    /// Further restricts `service_filter` to services with a matching tag.
     pub tag_filter: String,
 }
 
-/// The last events by raft index.
+/// The most recent events, keyed by raft index.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Events {
     #[serde(with = "super::map")]
@@ -42,7 +42,7 @@ impl Events {
         }
     }
 
-    /// Index and event, the oldest first.
+    /// All stored events with their raft indexes, oldest first.
     pub(super) fn all(&self) -> Vec<(u64, UserEvent)> {
         let rows = self.rows.iter();
         rows.map(|(index, event)| (*index, event.clone())).collect()

@@ -1,12 +1,12 @@
-//! A key or node name that many versions of the state share.
+//! A reference-counted string for KV keys and names, shared between versions of the state.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A string that is cheap to clone, because a write to a persistent map clones the neighbouring
-/// keys.
+/// A string that is cheap to clone. This matters because a write to a persistent map also clones
+/// the neighbouring keys.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(Arc<str>);
 

@@ -1,4 +1,4 @@
-//! The key-value store, with the semantics of Consul's.
+//! The key-value store. Its semantics match Consul's.
 
 use std::ops::Bound;
 
@@ -10,7 +10,7 @@ use super::row::{Content, Row, Rows};
 use super::tombstones::{TOMBSTONES_MAX, Tombstones};
 use super::{Applied, KvEntry};
 
-/// The keys, and what is needed to say when one of them last changed.
+/// The key-value entries, with the indexes and tombstones that blocking queries need.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Kv {
     rows: Rows,
@@ -20,7 +20,7 @@ pub(super) struct Kv {
 }
 
 impl Kv {
-    /// Writes a key. Writing what it already holds changes nothing, not even the index.
+    /// Writes a key. If the value and flags are unchanged, the modify index stays the same.
     pub(super) fn set(
         &mut self,
         index: u64,
@@ -119,7 +119,7 @@ impl Kv {
             .below(prefix)
             .map(|row| cut(row.key(), prefix.len(), separator))
             .collect();
-        // Names that are cut to the same text share it as a prefix, so they are neighbours.
+        // The keys are sorted, so equal truncated names are adjacent and `dedup` finds them all.
         names.dedup();
         names.into_iter().map(str::to_owned).collect()
     }
@@ -153,14 +153,16 @@ impl Kv {
         from_there.take_while(move |row| row.key_bytes().starts_with(prefix))
     }
 
-    /// Prunes to a smaller number than [`TOMBSTONES_MAX`], so that tests need not delete as many.
+    /// Prunes tombstones with a custom limit, so that tests need not delete [`TOMBSTONES_MAX`]
+    /// keys.
     #[cfg(test)]
     pub(super) fn prune(&mut self, limit: usize) {
         self.tombstones.prune(limit);
     }
 }
 
-/// The name up to the end of the first separator after the first `from` bytes, or all of it.
+/// Truncates `name` after the first separator at or beyond byte `from`. Returns the whole name if
+/// there is no such separator.
 fn cut<'a>(name: &'a str, from: usize, separator: Option<&str>) -> &'a str {
     let end = separator.and_then(|separator| {
         let at = name.get(from..)?.find(separator)?;

@@ -13,7 +13,7 @@ use crate::types::{Health, Session, SessionBehavior, SessionId};
 pub(super) type KeyWrite<'a> = (&'a str, (&'a Bytes, u64));
 
 impl State {
-    /// Begins a session, if its node is there and none of its checks is critical.
+    /// Creates a session. Its node and checks must exist, and no check may be critical.
     pub(super) fn begin_session(
         &mut self,
         index: u64,
@@ -88,7 +88,7 @@ impl State {
         self.write_locked(index, (key, content), (old, lock), changes)
     }
 
-    /// Writes a key and gives up its lock; `Mismatch` if the session does not hold it.
+    /// Writes a key and releases its lock; `Mismatch` if the session does not hold the lock.
     pub(super) fn unlock_key(
         &mut self,
         index: u64,
@@ -125,7 +125,7 @@ impl State {
         Applied::Done
     }
 
-    /// Deletes a key with its lock.
+    /// Deletes a key and its lock.
     pub(super) fn delete_key(
         &mut self,
         index: u64,
@@ -141,7 +141,7 @@ impl State {
         applied
     }
 
-    /// Deletes every key below a prefix with its lock.
+    /// Deletes all keys under a prefix, and their locks.
     pub(super) fn delete_tree(&mut self, index: u64, prefix: &str, changes: &mut Changes) {
         for key in self.kv.delete_tree(index, prefix) {
             self.tables.locks.forget(key.as_str());

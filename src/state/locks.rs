@@ -1,4 +1,4 @@
-//! Which session holds the lock of which key.
+//! Tracks which session holds each key's lock.
 
 use std::ops::Bound;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::key::Key;
 use crate::types::SessionId;
 
-/// The locks of all keys that ever had one and are still there.
+/// The lock state of every existing key that has ever been locked.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Locks {
     #[serde(with = "super::map")]
@@ -20,14 +20,14 @@ pub(super) struct Locks {
 /// The lock of one key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lock {
-    /// The session that holds it.
+    /// The session that holds the lock, if any.
     pub(super) session: Option<SessionId>,
     /// How many times the lock was acquired. Clients compare this to check that they still hold it.
     pub(super) count: u64,
 }
 
 impl Locks {
-    /// The lock of a key; a free one if it was never taken.
+    /// The lock state of a key. A key that was never locked has no session and a count of 0.
     pub(super) fn get(&self, key: &str) -> Lock {
         self.rows.get(key).copied().unwrap_or_default()
     }

@@ -20,10 +20,10 @@ where
     map.serialize(serializer)
 }
 
-/// Reads entries until the bytes end.
+/// Deserializes a map entry by entry, without preallocating.
 ///
 /// # Errors
-/// A duplicate key, or any error of the format.
+/// A duplicate key, or any error from the deserializer.
 pub(super) fn deserialize<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
 where
     D: Deserializer<'de>,

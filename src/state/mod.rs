@@ -54,8 +54,8 @@ use catalog::lower;
 use kv::Kv;
 use nodes::Nodes;
 
-/// The state as of one raft index. A clone costs O(1) and shares what does not change, so readers,
-/// snapshots and blocking queries each hold one of their own.
+/// The state as of one raft index. Cloning is O(1) and shares unchanged data, so readers, snapshots
+/// and blocking queries each hold their own clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     kv: Kv,
@@ -72,9 +72,8 @@ pub struct State {
 }
 
 impl State {
-    /// Applies a command that was committed at a raft index, which must be higher than that of
-    /// every command before. Deterministic: equal states and equal commands give equal states on
-    /// every server.
+    /// Applies the command committed at `index`, which must be higher than the index of every
+    /// earlier command. The result is deterministic, so all servers reach the same state.
     pub fn apply(&mut self, index: u64, command: &Command) -> Applied {
         self.apply_noting(index, command, &mut Changes::default())
     }
@@ -265,11 +264,11 @@ impl State {
         (self.index_of(query), answer)
     }
 
-    /// The raft index of what a query asks for: what a blocking query waits on. It grows with
-    /// every change of the answer, never falls, and is never below 1, because clients take 0 for
-    /// "do not wait". It may grow without such a change.
+    /// The raft index of a query's result, which blocking queries compare to detect a change. It
+    /// increases whenever the result changes, and sometimes when it does not. It never decreases,
+    /// and is at least 1 because clients treat 0 as "do not wait".
     ///
-    /// Copies nothing; costs one look-up, or a walk over the keys below the prefix.
+    /// Does not build the result. Costs one lookup, or a scan of the keys under the query's prefix.
     pub fn index_of(&self, query: &Query) -> u64 {
         let index = match query {
             Query::KvGet { key } | Query::Key { key } => self.kv.index_of_key(key),

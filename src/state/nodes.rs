@@ -13,7 +13,7 @@ use crate::types::NodeId;
 /// The nodes by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Nodes {
-    /// The nodes by name in lower case, which is also the order of answers.
+    /// The nodes keyed by lower-case name. Queries return them in this order.
     #[serde(with = "super::map")]
     rows: OrdMap<Key, NodeEntry>,
     /// Raft index of the last change of any node.
@@ -68,7 +68,7 @@ impl Nodes {
         }
     }
 
-    /// The name of the node with an id, in lower case.
+    /// The lower-case name of the node with this id.
     pub(super) fn name_of(&self, id: NodeId) -> Option<Key> {
         self.by_id(id).map(|(name, _)| name.clone())
     }
@@ -88,9 +88,9 @@ impl Nodes {
         self.index
     }
 
-    /// A linear scan is enough: ids are looked up when a node is added, renamed or removed, which
-    /// is rare compared with unchanged registrations. The all-zero id means "no id" and matches
-    /// nothing; agents always have an id.
+    /// Finds a node by id. A linear scan is enough: ids are looked up when a node is added, renamed
+    /// or removed, which is rare compared with unchanged registrations. The all-zero id means "no
+    /// id" and matches nothing; agents always have an id.
     fn by_id(&self, id: NodeId) -> Option<(&Key, &NodeEntry)> {
         let mut known = self.rows.iter();
         let found = known.find(|(_, entry)| entry.record.id == id);

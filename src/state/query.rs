@@ -1,4 +1,4 @@
-//! What can be asked of the state, and the answers.
+//! Queries on the replicated state, and their results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,14 +49,14 @@ pub enum Query {
         /// The prefix; empty means all.
         prefix: String,
     },
-    /// The nodes of the catalogue with all that is known of them.
+    /// The nodes of the catalogue, including their tagged addresses and locality.
     CatalogNodes,
     /// The names of all services with their tags, and the health of their instances.
     Services {
-        /// Count instances on nodes with these metadata only.
+        /// Include only instances whose node has all of these metadata pairs.
         node_meta: Vec<(String, String)>,
     },
-    /// Instances with their nodes and checks.
+    /// Service instances with their nodes and checks.
     Instances {
         /// The service's name, case-insensitive; `None` for all services.
         service: Option<String>,
@@ -75,16 +75,16 @@ pub enum Query {
         /// The node's name; `None` for all nodes.
         node: Option<String>,
     },
-    /// The last user events.
+    /// The most recent user events.
     Events,
-    /// Like `Services` for all nodes, but only changes of services move its index, not those of
-    /// their health.
+    /// Like `Services` without a filter, except that health changes do not advance the result's
+    /// index. Only changes to service registrations do.
     ServiceNames,
-    /// The result of a transaction, without its writes taking effect.
+    /// Evaluates a transaction and discards its writes.
     Txn(Vec<TxnOp>),
 }
 
-/// Which checks are asked for.
+/// Selects the checks that a query returns.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ChecksOf {
@@ -96,7 +96,7 @@ pub enum ChecksOf {
     State(Option<Health>),
 }
 
-/// Which sessions are asked for.
+/// Selects the sessions that a query returns.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SessionsOf {
@@ -108,39 +108,39 @@ pub enum SessionsOf {
     Id(SessionId),
 }
 
-/// The answer to a [`Query`], variant by variant.
+/// The result of a [`Query`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Answer {
-    /// The answer to `KvGet`.
+    /// The result of `KvGet`.
     Entry(Option<KvEntry>),
-    /// The answer to `KvList`, sorted by key.
+    /// The result of `KvList`, sorted by key.
     Entries(Vec<KvEntry>),
-    /// The answer to `KvKeys`, sorted.
+    /// The result of `KvKeys`, sorted.
     Keys(Vec<String>),
-    /// The answer to `Nodes` (sorted by name) and to `Node` (at most one entry).
+    /// The result of `Nodes` (sorted by name) and of `Node` (at most one entry).
     Nodes(Vec<NodeEntry>),
-    /// The answer to `Autopilot`; none before the first leader wrote the settings.
+    /// The result of `Autopilot`; `None` until the first leader has written the settings.
     Autopilot(Option<AutopilotEntry>),
-    /// The answer to `Key` (at most one entry) and to `Tree` (sorted by key).
+    /// The result of `Key` (at most one entry) and of `Tree` (sorted by key).
     Locked(Vec<LockedEntry>),
-    /// The answer to `CatalogNodes`, sorted by name.
+    /// The result of `CatalogNodes`, sorted by name.
     CatalogNodes(Vec<CatalogNode>),
-    /// The answer to `Services`, sorted by name.
+    /// The result of `Services` and `ServiceNames`, sorted by name.
     Services(Vec<ServiceSummary>),
-    /// The answer to `Instances`, sorted by service, node and id.
+    /// The result of `Instances`, sorted by service, node and id.
     Instances(Vec<Instance>),
-    /// The answer to `NodeItems`; none if there is no such node.
+    /// The result of `NodeItems`; `None` if there is no such node.
     NodeItems(Option<NodeItems>),
-    /// The answer to `Checks`, sorted by node and id.
+    /// The result of `Checks`, sorted by node and id.
     Checks(Vec<CheckEntry>),
-    /// The answer to `Sessions`, sorted by id.
+    /// The result of `Sessions`, sorted by id.
     Sessions(Vec<SessionEntry>),
-    /// The answer to `Coordinates`, sorted by node.
+    /// The result of `Coordinates`, sorted by node.
     Coordinates(Vec<(String, Coordinate)>),
-    /// The answer to `Events`, with their raft indexes, the oldest first.
+    /// The result of `Events`, with their raft indexes, the oldest first.
     Events(Vec<(u64, UserEvent)>),
-    /// The answer to `Txn`.
+    /// The result of `Txn`.
     Txn(Applied),
 }
 
@@ -149,18 +149,18 @@ pub enum Answer {
 pub struct LockedEntry {
     /// The key's entry.
     pub entry: KvEntry,
-    /// How often the key was locked.
+    /// How many times the key's lock has been acquired.
     pub lock_index: u64,
     /// The session that holds its lock.
     pub session: Option<SessionId>,
 }
 
-/// A node of the catalogue with all that is known of it.
+/// A node of the catalogue, including its tagged addresses and locality.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogNode {
     /// The node.
     pub info: NodeInfo,
-    /// Raft index of the registration that made the node.
+    /// Raft index of the registration that created the node.
     pub create_index: u64,
     /// Raft index of the last registration that changed the node.
     pub modify_index: u64,
@@ -169,9 +169,9 @@ pub struct CatalogNode {
 /// A stored service instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceEntry {
-    /// What was registered.
+    /// The service definition.
     pub service: Arc<Service>,
-    /// Raft index of the registration that made the instance.
+    /// Raft index of the registration that created the instance.
     pub create_index: u64,
     /// Raft index of the last registration that changed the instance.
     pub modify_index: u64,
@@ -182,11 +182,11 @@ pub struct ServiceEntry {
 pub struct CheckEntry {
     /// Name of the check's node.
     pub node: String,
-    /// What was registered.
+    /// The check's definition and status.
     pub check: Arc<Check>,
     /// The service that the check belongs to.
     pub service: Option<Arc<Service>>,
-    /// Raft index of the registration that made the check.
+    /// Raft index of the registration that created the check.
     pub create_index: u64,
     /// Raft index of the last registration that changed the check.
     pub modify_index: u64,
@@ -216,24 +216,24 @@ impl Instance {
 pub struct ServiceSummary {
     /// The name.
     pub name: String,
-    /// Kind of its instances; empty for an ordinary one.
+    /// The service kind; empty for an ordinary service.
     pub kind: String,
-    /// The tags that any instance has, sorted.
+    /// The union of all instances' tags, sorted.
     pub tags: Vec<String>,
-    /// Names of the nodes that it runs on, sorted.
+    /// Names of the nodes that run the service, sorted.
     pub nodes: Vec<String>,
-    /// How many instances are in which state.
+    /// The number of instances in each health state.
     pub instances: BTreeMap<Health, u64>,
 }
 
-/// A node with what runs on it.
+/// A node with its services and checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeItems {
     /// The node.
     pub node: CatalogNode,
-    /// Its services, sorted by id.
+    /// The node's services, sorted by id.
     pub services: Vec<ServiceEntry>,
-    /// Its checks and those of its services, sorted by id.
+    /// The checks of the node and of its services, sorted by id.
     pub checks: Vec<CheckEntry>,
 }
 
@@ -253,11 +253,11 @@ pub struct SessionEntry {
 pub struct KvEntry {
     /// The key.
     pub key: String,
-    /// What the key holds.
+    /// The value.
     pub value: Bytes,
     /// An opaque number that clients store with the value.
     pub flags: u64,
-    /// Raft index of the write that made the key.
+    /// Raft index of the write that created the key.
     pub create_index: u64,
     /// Raft index of the last write that changed the key.
     pub modify_index: u64,
@@ -266,9 +266,9 @@ pub struct KvEntry {
 /// A stored node of the catalogue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
-    /// What was registered.
+    /// The node as it was registered.
     pub record: NodeRecord,
-    /// Raft index of the registration that made the node.
+    /// Raft index of the registration that created the node.
     pub create_index: u64,
     /// Raft index of the last registration that changed the node.
     pub modify_index: u64,

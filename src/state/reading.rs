@@ -68,7 +68,7 @@ impl State {
         node
     }
 
-    /// Instances of one service, or of all.
+    /// The instances of `service`, or of all services if it is `None`.
     pub(super) fn instances(&self, service: Option<&str>) -> Vec<Instance> {
         let service = service.map(lower);
         let places: Vec<(&Key, &Key)> = if let Some(name) = &service {
@@ -108,7 +108,8 @@ impl State {
         instances
     }
 
-    /// Every service by name, counting instances on nodes with the metadata.
+    /// Summarizes each service, sorted by name. Includes only instances whose node has all the
+    /// pairs in `node_meta`.
     pub(super) fn services(&self, node_meta: &[(String, String)]) -> Vec<ServiceSummary> {
         let mut summaries: BTreeMap<Key, ServiceSummary> = BTreeMap::new();
         let mut tags: BTreeMap<Key, BTreeSet<String>> = BTreeMap::new();
@@ -140,7 +141,7 @@ impl State {
         summaries.into_values().collect()
     }
 
-    /// One node, by name or id, with all that is on it.
+    /// Looks up a node by name or id, and returns it with its services and checks.
     pub(super) fn node_items(&self, name_or_id: &str) -> Option<NodeItems> {
         let name = self.node_key(name_or_id);
         let entry = self.nodes.get(name.as_str())?;
@@ -151,7 +152,7 @@ impl State {
         })
     }
 
-    /// The name in lower case of a node that is given by its name or id.
+    /// Resolves a node's name or id to its lower-case name.
     pub(super) fn node_key(&self, name_or_id: &str) -> Key {
         let by_id = name_or_id
             .parse()
@@ -192,8 +193,8 @@ impl State {
         }
     }
 
-    /// The number of entries of each kind, by the names of Consul's metrics. It walks over all
-    /// instances of services.
+    /// Counts keys, nodes, service instances and services, labelled with Consul's metric names.
+    /// Takes time linear in the number of service instances.
     pub(crate) fn counts(&self) -> [(&'static str, usize); 4] {
         let mut names: Vec<_> = self.tables.catalog.all_places().map(|it| it.0).collect();
         let instances = names.len();

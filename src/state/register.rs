@@ -1,4 +1,4 @@
-//! Registrations: a node with its services and checks enters the catalogue, or leaves it.
+//! Registers and deregisters nodes, services and checks in the catalogue.
 //!
 //! Removals cascade: from a node to its services, checks and sessions, from a service to its
 //! checks, and from a check to the sessions that depend on it.
@@ -9,7 +9,7 @@ use super::key::Key;
 use super::{Applied, NodeInfo, NodeRecord, Registration, State};
 use crate::types::{Check, Health, NodeId, SessionId};
 
-/// The check by which a leader says whether gossip reaches a node.
+/// The id of the check in which the leader records whether a node is alive according to gossip.
 pub const SERF_HEALTH: &str = "serfHealth";
 
 /// Placeholder in the record of a node whose address is a host name. The name is stored in the
@@ -17,7 +17,7 @@ pub const SERF_HEALTH: &str = "serfHealth";
 const NO_IP: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED);
 
 impl State {
-    /// Writes all of a registration, or nothing if a part of it is refused.
+    /// Applies a registration atomically. If any part is refused, nothing changes.
     pub(super) fn register(
         &mut self,
         index: u64,
@@ -130,7 +130,7 @@ impl State {
         health.is_some_and(|health| health != Health::Critical)
     }
 
-    /// Writes a check, and ends the sessions that rely on it if it is critical.
+    /// Writes a check. If the check is critical, ends the sessions that depend on it.
     pub(super) fn set_check(
         &mut self,
         index: u64,
@@ -150,14 +150,14 @@ impl State {
         Ok(())
     }
 
-    /// Takes a check out, and ends the sessions that rely on it.
+    /// Removes a check, and ends the sessions that depend on it.
     pub(super) fn remove_check(&mut self, index: u64, node: &Key, id: &str, changes: &mut Changes) {
         if self.tables.catalog.remove_check(index, node, id, changes) {
             self.end_dependent(index, node, id, changes);
         }
     }
 
-    /// Takes an instance of a service out with its checks.
+    /// Removes a service instance and its checks.
     pub(super) fn remove_service(
         &mut self,
         index: u64,

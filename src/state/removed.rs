@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::Applied;
 use crate::types::{NodeName, RaftId};
 
-/// How many removals are kept: years' worth at one a day. At about 64 bytes each, they add about 64
-/// KiB to a snapshot.
+/// Maximum number of stored removals, enough for years at one removal a day. At about 64 bytes
+/// each, they add up to 64 KiB to a snapshot.
 pub(super) const REMOVALS_MAX: usize = 1_024;
 
 /// An operator's removal of a server.
@@ -22,7 +22,8 @@ pub struct Removal {
     pub raft_id: RaftId,
     /// The agent that received the operator's request, if known.
     pub through: Option<NodeName>,
-    /// When, in milliseconds since the Unix epoch by the leader's clock; for display only.
+    /// Time of the removal by the leader's clock, in milliseconds since the Unix epoch; for display
+    /// only.
     pub at_ms: u64,
 }
 
@@ -31,7 +32,7 @@ pub struct Removal {
 pub struct RemovalEntry {
     /// The removal.
     pub removal: Removal,
-    /// Raft index at which it was recorded.
+    /// Raft index at which the removal was recorded.
     pub index: u64,
 }
 
@@ -62,7 +63,7 @@ impl Removals {
         self.rows.remove(&raft_id);
     }
 
-    /// The removal of one raft node.
+    /// The removal record of a raft node, if it was removed.
     pub fn get(&self, raft_id: RaftId) -> Option<&RemovalEntry> {
         self.rows.get(&raft_id)
     }

@@ -1,10 +1,10 @@
-//! Exports the state for a backup, and replaces it with such an export.
+//! Exports the state as a backup, and restores the state from a backup.
 //!
-//! An export is larger than a log entry may be. So it is written to the log in chunks, which no
-//! query sees, and one last entry replaces the state.
+//! An export can exceed the size limit of a log entry. So a restore writes it to the log in chunks,
+//! which are invisible to queries, and a final entry replaces the state.
 //!
-//! An export may come from a cluster whose log was longer. Clients compare indexes, so from then on
-//! the state adds a constant to every raft index, and no index ever goes back.
+//! An export may contain indexes higher than this cluster's raft index. Clients rely on indexes
+//! never decreasing, so after such a restore the state adds a fixed offset to every raft index.
 
 use std::sync::Arc;
 
@@ -13,20 +13,21 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, Applied, Autopilot, Changes, Query, SessionsOf, State, Tables};
 
-/// The beginning of an export. The digit is the version of the format.
+/// The magic bytes that start an export. The digit is the format version.
 const MAGIC: &[u8] = b"QRSTATE1";
 
-/// The largest export in bytes: the limit of a snapshot that raft sends to a new server.
+/// Maximum size of an export, in bytes. Equal to the limit for a snapshot that raft sends to a
+/// peer.
 pub(crate) const EXPORT_BYTES_MAX: usize = 1 << 30;
 
-/// The highest index in an export. It leaves room for all later writes.
+/// Maximum index accepted in an export, so that later writes cannot overflow the index.
 const INDEX_MAX: u64 = u64::MAX / 4;
 
 /// One log entry of a restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RestoreStep {
-    /// Starts an upload, and discards an unfinished one.
+    /// Starts an upload, discarding any unfinished upload.
     Begin,
     /// The next bytes of the export.
     Chunk(Bytes),
@@ -48,11 +49,11 @@ pub(crate) enum ExportError {
     Invalid(String),
 }
 
-/// What the state remembers about restores.
+/// The upload in progress, if any, and the index adjustments from earlier restores.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Restores {
     upload: Option<Arc<Upload>>,
-    /// Added to every raft index.
+    /// Added to every raft index, so that new writes get higher indexes than restored data.
     offset: u64,
     /// The index of the last restore; 0 if there was none.
     index: u64,
@@ -65,7 +66,8 @@ struct Upload {
 }
 
 impl State {
-    /// The state as bytes. Removed servers belong to one cluster and are left out.
+    /// Serializes the state for a backup. Omits the list of removed servers, which is specific to
+    /// this cluster.
     pub(crate) fn export(&self) -> Result<Vec<u8>, ExportError> {
         let mut tables = self.tables.clone();
         tables.restores.upload = None;
@@ -85,7 +87,7 @@ impl State {
         Ok(state)
     }
 
-    /// The index of the last change of anything in an export.
+    /// The highest index among the tables that a restore replaces.
     pub(crate) fn last_index(&self) -> u64 {
         let tables = [
             Query::Instances { service: None },
@@ -102,8 +104,9 @@ impl State {
         raft_index.saturating_add(self.tables.restores.offset)
     }
 
-    /// The lowest index of an answer: a restore may have changed any of them. An existing key is
-    /// the exception, because clients use the index of its answer for `cas`.
+    /// The minimum index to report for a query. This is the index of the last restore, which may
+    /// have changed any result. A read of an existing key is exempt, because clients pass the
+    /// returned index to `cas`, so it must equal the key's modify index.
     pub(super) fn index_floor(&self, query: &Query) -> u64 {
         match (self.tables.restores.index, query) {
             (0, _) => 1,
@@ -146,13 +149,14 @@ impl State {
         Applied::Done
     }
 
-    /// Prepares an imported state to replace `old` at an index.
+    /// Prepares this imported state to replace `old` at index `at`.
     fn succeeding(mut self, old: &Self, at: u64) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
         for key in self.kv.keys("", None) {
             let query = Query::Key { key: key.clone() };
             let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
-            // A key keeps its modify index, unless a waiting client would then miss the change.
+            // A restored key keeps its modify index, unless the key changed and its index did not
+            // increase. A blocking query would miss that change.
             if after.0 <= before.0 && after != before {
                 self.kv.touch(index, &key);
             }
@@ -162,7 +166,7 @@ impl State {
             offset: old.tables.restores.offset.saturating_add(index - at),
             index,
         };
-        // Old events would start the handlers of watches again.
+        // Keep the current events. Restoring old events would trigger watch handlers again.
         self.tables.events = old.tables.events.clone();
         self.with_removals(old.removals.clone())
     }

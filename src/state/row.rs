@@ -1,8 +1,8 @@
 //! A key with its value and indexes, packed into one allocation.
 //!
-//! The leaves of the persistent tree are often half empty, and a write copies one leaf. So a leaf
-//! holds only one pointer for each row. The price: inner nodes use rows as separators, so one row
-//! per leaf can stay in memory after its key was overwritten.
+//! The leaves of the persistent B-tree are often half empty, and each write copies a leaf. To keep
+//! leaves small, a row is a single pointer. The drawback is that inner nodes use whole rows as
+//! separator keys, so one outdated row per leaf can stay in memory after its key is overwritten.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -29,7 +29,7 @@ pub(super) struct Content<V> {
     pub(super) modify_index: u64,
 }
 
-/// Bytes that serde writes in one piece; it writes a plain slice byte by byte.
+/// Makes serde serialize a byte slice in one call, instead of byte by byte.
 struct Blob<'a>(&'a [u8]);
 
 impl Serialize for Blob<'_> {
@@ -53,7 +53,8 @@ impl<V: AsRef<[u8]>> Content<V> {
 // below are never used.
 impl Row {
     pub(super) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
-        /// Two lengths and three numbers, of at most ten bytes each.
+        /// Maximum encoding overhead: five varints (two lengths, flags and two indexes) of up to
+        /// ten bytes each.
         const NUMBER_BYTES: usize = 50;
         let buffer = Vec::with_capacity(key.len() + content.value.as_ref().len() + NUMBER_BYTES);
         let packed = postcard::to_extend(&(key, content.as_blob()), buffer);
@@ -64,7 +65,7 @@ impl Row {
         str::from_utf8(self.key_bytes()).unwrap_or_default()
     }
 
-    /// The key without the check for UTF-8, which would dominate a search.
+    /// The key as raw bytes. Skips UTF-8 validation, which would dominate the cost of a lookup.
     pub(super) fn key_bytes(&self) -> &[u8] {
         match &*self.0 {
             // Postcard writes a length below 128 as one byte.

@@ -49,7 +49,7 @@ impl Sessions {
         self.rows.values()
     }
 
-    /// The sessions of a node, whose name is in lower case.
+    /// The sessions of a node. `node` must be in lower case.
     pub(super) fn of_node(&self, node: &Key) -> Vec<&SessionEntry> {
         let from = (node.clone(), SessionId::new(0));
         let rows = self

@@ -21,7 +21,7 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// Whether nothing was ever written to any of them.
+    /// Whether all tables are still in their initial state.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

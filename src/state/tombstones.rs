@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// How many tombstones are kept: under a megabyte with typical keys. Pruning raises prefix indexes
-/// without a real change, so it drops half of them at once and happens rarely.
+/// Maximum number of tombstones; they use under a megabyte with typical keys. Pruning raises the
+/// index of prefixes that did not change, so it drops half of the tombstones at once to run rarely.
 pub(super) const TOMBSTONES_MAX: usize = 8_192;
 
 /// Raft indexes of deletes, by the key or the prefix that was deleted.
@@ -25,13 +25,14 @@ pub(super) struct Tombstones {
 }
 
 impl Tombstones {
-    /// Notes that a key was deleted.
+    /// Records that a key was deleted.
     pub(super) fn bury_key(&mut self, index: u64, key: &str) {
         self.by_key.insert(Key::from(key), index);
     }
 
-    /// Records that a whole prefix was deleted, replacing the tombstones under it. A longer prefix
-    /// then has neither keys nor tombstones, so it reports the whole table's index, as in Consul.
+    /// Records that a whole prefix was deleted, replacing the tombstones under it. After deleting
+    /// `a/`, for example, `a/b/` has neither keys nor tombstones, so a query for it reports the
+    /// whole table's index, as in Consul.
     pub(super) fn bury_tree(&mut self, index: u64, prefix: &str) {
         let below: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         for key in below {
@@ -51,7 +52,7 @@ impl Tombstones {
         self.forgotten
     }
 
-    /// Forgets the older half as soon as there are more than `limit`.
+    /// Drops the older half of the tombstones if there are more than `limit`.
     pub(super) fn prune(&mut self, limit: usize) {
         if self.by_key.len() <= limit {
             return;

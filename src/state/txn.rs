@@ -1,5 +1,5 @@
-//! Transactions: operations on keys, nodes, services and checks that are done together or not at
-//! all. The operations and their error texts match Consul's.
+//! Transactions: atomic batches of operations on keys, nodes, services and checks. The operations
+//! and their error messages match Consul's.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -23,11 +23,11 @@ pub enum TxnOp {
         key: String,
         /// The new value.
         value: Bytes,
-        /// A number that clients keep beside the value.
+        /// An opaque number that clients store with the value.
         flags: u64,
-        /// The modify index that some verbs compare.
+        /// The expected modify index, for `Cas`, `DeleteCas` and `CheckIndex`.
         index: u64,
-        /// The session that some verbs need.
+        /// The session, for `Lock`, `Unlock` and `CheckSession`.
         session: Option<SessionId>,
     },
     /// An operation on a node.
@@ -36,36 +36,36 @@ pub enum TxnOp {
         verb: TxnVerb,
         /// The node.
         node: NodeInfo,
-        /// The modify index that some verbs compare.
+        /// The expected modify index, for `Cas` and `DeleteCas`.
         index: u64,
     },
     /// An operation on an instance of a service.
     Service {
         /// What to do.
         verb: TxnVerb,
-        /// Name of its node.
+        /// Name of the instance's node.
         node: String,
         /// The instance.
         service: Service,
-        /// The modify index that some verbs compare.
+        /// The expected modify index, for `Cas` and `DeleteCas`.
         index: u64,
     },
     /// An operation on a check.
     Check {
         /// What to do.
         verb: TxnVerb,
-        /// Name of its node.
+        /// Name of the check's node.
         node: String,
         /// The check.
         check: Check,
-        /// The modify index that some verbs compare.
+        /// The expected modify index, for `Cas` and `DeleteCas`.
         index: u64,
     },
     /// Ends a session.
     EndSession(SessionId),
 }
 
-/// What is done to a key.
+/// The type of an operation on a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are those of Consul's API")]
 #[non_exhaustive]
@@ -85,7 +85,7 @@ pub enum KvVerb {
     DeleteCas,
 }
 
-/// What is done to an entry of the catalogue.
+/// The type of an operation on a node, service or check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are those of Consul's API")]
 #[non_exhaustive]
@@ -102,7 +102,8 @@ pub enum TxnVerb {
 pub struct TxnDone {
     /// The operations' results, in order; some operations have none. Empty if any failed.
     pub results: Vec<TxnResult>,
-    /// Which operations failed, counted from 0, and why. Nothing was changed if there are any.
+    /// The zero-based position and error message of each failed operation. If there are any errors,
+    /// the transaction was rolled back.
     pub errors: Vec<(u64, String)>,
 }
 
@@ -110,7 +111,7 @@ pub struct TxnDone {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TxnResult {
-    /// A key; the value is there only if it was asked for.
+    /// A key's entry. The value is included only for `Get`, `GetOrEmpty` and `GetTree`.
     Key(LockedEntry),
     /// A node.
     Node(CatalogNode),
@@ -407,7 +408,7 @@ impl State {
         Ok(entry.map(TxnResult::Check).into_iter().collect())
     }
 
-    /// Writes a key; its lock stays as it is.
+    /// Writes a key without changing its lock.
     pub(super) fn set_key(
         &mut self,
         index: u64,
@@ -423,7 +424,7 @@ impl State {
     }
 }
 
-/// Returns an error unless the condition of a write held.
+/// Converts a write's result to a `Result`. `mismatch` supplies the message for a failed condition.
 fn held(applied: &Applied, mismatch: impl FnOnce() -> String) -> Result<(), String> {
     match applied {
         Applied::Mismatch => Err(mismatch()),

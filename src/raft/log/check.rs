@@ -1,11 +1,13 @@
 //! Checks the log files before they are opened, and makes durable whatever the previous run wrote.
 //!
-//! This covers three cases that the log library does not. First, a log that ends before its sync
-//! mark (see `mark`) has lost acknowledged data and is not opened. Second, a torn tail is truncated
-//! here, so that its range can be logged. Third, data written after the last sync may exist only in
-//! the page cache, and after a failed sync it never reaches the disk. Reading cannot detect that,
-//! and openraft treats all it reads as durable. So the last file is rewritten first, unless the
-//! mark shows that all of it was synced.
+//! This covers three cases that the `raft-log` crate does not:
+//!
+//! - A log that ends before its recorded sync position (see `mark`) has lost acknowledged data and
+//!   is not opened.
+//! - A torn write at the end is truncated here, so that its byte range can be logged.
+//! - Data written after the last fsync may exist only in the page cache, and after a failed fsync
+//!   it never reaches the disk. Reading cannot detect that, and openraft treats all it reads as
+//!   durable. So the last file is rewritten, unless the sync mark shows that it was fully synced.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -19,22 +21,22 @@ use crate::types::RaftId;
 /// The temporary file used to rewrite the last file.
 const ANEW: &str = "tail.tmp";
 
-/// A file, its bytes, and what they hold.
+/// The last log file, with its raw bytes and a summary of its records.
 type Tail = (LogFile, Vec<u8>, Contents);
 
-/// What was found on disk.
+/// The result of inspecting the log directory.
 struct Examined {
-    /// The synced position, if the mark is readable.
+    /// The position up to which the log was synced, if the [`Mark`] file is readable.
     mark: Option<Point>,
-    /// The last file that has a whole record.
+    /// The last file that contains a complete record.
     tail: Option<Tail>,
     /// Later files that contain no complete record.
     begun: Vec<LogFile>,
-    /// Where the last whole record ends.
+    /// The end of the last complete record.
     end: Point,
 }
 
-/// Checks a log that nobody has open, and changes nothing.
+/// Validates a log without modifying it. The log must not be open.
 ///
 /// # Errors
 /// As [`prepare`], except that the owner is not checked.
@@ -162,7 +164,7 @@ fn check_chain(
     Ok(())
 }
 
-/// The owner named in a file's first record.
+/// The id of the raft node that wrote a log file, according to its first record.
 fn first_owner(path: &Path) -> io::Result<Option<RaftId>> {
     /// An upper bound for the size of a file's first record, in bytes.
     const HEAD: u64 = 512;
@@ -171,7 +173,7 @@ fn first_owner(path: &Path) -> io::Result<Option<RaftId>> {
     Ok(files::read(&head).owner)
 }
 
-/// Fails if the file has an unreadable record that a torn write does not explain.
+/// Fails if the file has a corrupt record. A torn write at the end is not an error.
 fn check_damage(file: &LogFile, contents: &Contents) -> Result<(), LogError> {
     match &contents.damage {
         Some(bad) if !bad.is_torn => Err(bad.in_file(&file.path)),
@@ -207,8 +209,8 @@ fn log_cut(file: &Path, start: u64, end: u64, index: Option<u64>) {
         "torn end of the raft log dropped; nothing in it was acknowledged");
 }
 
-/// Atomically replaces a file with `bytes`, which were read from its start. The new copy is on disk
-/// when this returns, even if the original never was.
+/// Atomically replaces a file with `bytes`, a prefix of its contents. The new copy is durable when
+/// this returns, even if the original was only in the page cache.
 fn write_anew(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
     let anew = dir.join(ANEW);
     let mut new = File::create(&anew)?;

@@ -1,4 +1,4 @@
-//! The form of votes, log ids and entries in the log on disk.
+//! The on-disk encoding of votes, log ids and entries.
 //!
 //! The log library frames and checksums each record. But when a record extends past the end of the
 //! file, it cannot tell a torn write from a corrupt length, and truncates in both cases. So the
@@ -13,15 +13,15 @@ use raft_log::codeq::{Decode, Encode};
 use super::super::type_config::{LogId, Payload, Vote};
 use crate::types::RaftId;
 
-/// The largest payload that is written or read, in bytes. Far above what a proposal may have, so
-/// that only damage exceeds it.
+/// Maximum payload size, in bytes. It is far above the limit for a command, so a larger length
+/// indicates corruption.
 const PAYLOAD_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
 /// A log id on disk: term and index, eight bytes each, big endian.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StoredLogId(pub(super) LogId);
 
-/// Whose log it is: the raft id in sixteen bytes.
+/// The id of the raft node that owns the log, stored in sixteen bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Owner(pub(super) RaftId);
 

@@ -1,5 +1,5 @@
-//! The log on disk, over `raft-log`: one chain of files for votes and entries, each record with a
-//! checksum, all files but the last immutable.
+//! The on-disk log, built on the `raft-log` crate. Votes and entries share one sequence of files.
+//! Each record has a checksum, and only the last file is ever modified.
 //!
 //! A torn record at the very end is dropped on opening, and logged with file and range. It cannot
 //! have been acknowledged: acknowledgements follow the fsync and the update of the sync mark. A log
@@ -28,21 +28,21 @@ use super::writer::{LogTypes, Synced, Waiter, Writes};
 use super::{Ends, LogError, next_index};
 use crate::types::RaftId;
 
-/// Bytes after which a new file is begun; also bounds what is kept in memory for reading, since
-/// entries of the open file are cached. The cache must fit a server's memory budget of 25 MiB, and
-/// a file must hold the trailing log of a small cluster.
+/// File size at which the log rolls over to a new file. This also limits memory use, because all
+/// entries of the current file are cached. The cache must fit a server's memory budget of 25 MiB,
+/// and one file must hold the entries that a small cluster retains after a snapshot.
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
-/// Records after which a new file is begun, however small they are: a cached entry takes some
-/// hundred bytes more than its record.
+/// Record count at which the log rolls over to a new file. A size limit alone is not enough,
+/// because each cached entry has a few hundred bytes of overhead.
 const CHUNK_RECORDS: usize = 16 * 1024;
-/// Entries of closed files that are kept in memory.
+/// Maximum number of cached entries from closed files.
 const CACHE_ITEMS: usize = 4 * 1024;
-/// Bytes of entries of closed files that are kept in memory.
+/// Maximum total size of cached entries from closed files, in bytes.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Size of the buffer for reading the log at startup.
 const READ_BUFFER_BYTES: usize = 256 * 1024;
-/// How long the writer waits for more writes before it syncs. An fsync takes at least ten times as
-/// long, so waiting costs little; without it nothing is ever batched.
+/// How long the writer thread collects writes before an fsync. Without a delay, writes are never
+/// batched. The added latency is small, because an fsync takes at least ten times as long.
 const BATCH_WAIT: Duration = Duration::from_micros(50);
 
 /// The log on disk.
@@ -114,7 +114,7 @@ impl DiskLog {
         Ok(())
     }
 
-    /// Hands what was recorded to the writer.
+    /// Submits the buffered records to the writer thread, which reports the result to `waiter`.
     fn hand_over(&mut self, sync: bool, waiter: Waiter) -> io::Result<()> {
         let point = sync.then(|| Point {
             bytes: self.end,
@@ -215,7 +215,7 @@ impl DiskLog {
         Ok(wait)
     }
 
-    /// Purges, and waits until that is on disk. Blocks.
+    /// Purges the entries up to `upto`, and blocks until the purge is durable.
     pub(super) fn purge_synced(&mut self, upto: LogId) -> io::Result<()> {
         self.purge(upto)?;
         self.log.wait_worker_idle()?;
@@ -225,7 +225,8 @@ impl DiskLog {
         }
     }
 
-    /// Purges and syncs: files are removed only after a sync.
+    /// Purges the entries up to `upto`. Requests an fsync, because `raft-log` deletes obsolete
+    /// files only after syncing.
     pub(super) fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.record(|log| log.purge(StoredLogId(upto)))?;
         self.hand_over(true, Waiter::Nobody)
@@ -267,8 +268,8 @@ fn make_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Checks that the log has the entries it claims. No other check detects a missing first file or
-/// swapped files.
+/// Checks that the stored entries match the index range in the log's metadata. No other check
+/// detects a missing first file or swapped files.
 fn check_holes(dir: &Path, log: &RaftLog<LogTypes>) -> Result<(), LogError> {
     let state = log.log_state();
     let first = next_index(state.purged().map(|id| id.0));

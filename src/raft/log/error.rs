@@ -1,4 +1,4 @@
-//! What can be wrong with the log on disk, and what to do about it.
+//! Errors from opening the on-disk log, with recovery advice for the operator.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,27 +9,27 @@ use crate::types::RaftId;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// The directory's name is not UTF-8, which the log's library asks for.
+    /// The directory's path is not UTF-8, which the `raft-log` crate requires.
     #[error("the path {path:?} of the raft log is not UTF-8; choose another with -data-dir")]
     Path {
         /// The directory.
         path: PathBuf,
     },
-    /// The log, or a file of it, was written by another raft node: somebody mixed up data
-    /// directories. Using it would make this node claim the other node's votes and entries.
+    /// A log file was written by another raft node, so data directories were mixed up. Using the
+    /// file would make this node treat the other node's votes and entries as its own.
     #[error(
         "the raft log in {path} belongs to raft node {owner}, not to {own}; give this agent its \
          own complete data directory, or an empty one"
     )]
     Foreign {
-        /// The directory, or the file in it.
+        /// The log directory, or the affected file.
         path: PathBuf,
         /// The raft node that owns the log.
         owner: RaftId,
-        /// The raft node that tried to open it.
+        /// The raft node that tried to open the log.
         own: RaftId,
     },
-    /// The operating system refused, or another process holds the lock.
+    /// An I/O operation failed, or another process holds the log's lock.
     #[error("open the raft log in {path}")]
     Open {
         /// The directory.
@@ -37,17 +37,17 @@ pub enum LogError {
         /// The I/O error.
         source: io::Error,
     },
-    /// A file has a corrupt record that a torn write does not explain.
+    /// A file has a corrupt record, other than a torn write at the end of the log.
     #[error("the raft log file {file} is damaged at byte {at}: {reason}; {}", ANEW)]
     Damaged {
         /// The file.
         file: PathBuf,
-        /// Where its last whole record ends, in bytes.
+        /// Byte offset at which the file's last valid record ends.
         at: u64,
         /// What is wrong with the next record.
         reason: &'static str,
     },
-    /// A part of the log is not there.
+    /// Part of the log is missing.
     #[error(
         "the raft log in {path} has a hole: {hole}; bring the missing file back, or {}",
         ANEW
@@ -58,9 +58,9 @@ pub enum LogError {
         /// What is missing.
         hole: String,
     },
-    /// The log ends before its sync mark, so votes or entries that this server acknowledged are
-    /// gone. Without them it could vote twice in a term, or elect a leader that lacks committed
-    /// entries.
+    /// The log is shorter than it was at the last fsync, so votes or entries that this server
+    /// acknowledged are lost. Without them it could vote twice in a term, or elect a leader that
+    /// lacks committed entries.
     #[error(
         "the raft log in {path} ends at byte {end}{}, but had been synced up to byte {synced}{}: \
          data that this server acknowledged is missing; {}, or, if there is no other server, \
@@ -73,18 +73,18 @@ pub enum LogError {
     Shortened {
         /// The directory.
         path: PathBuf,
-        /// The file that says up to where the log was synced.
+        /// The file that records the synced position.
         mark: PathBuf,
-        /// Where the log ends, in bytes since its beginning.
+        /// The end of the log, in bytes from its start.
         end: u64,
-        /// The log's last entry, as far as its last file tells.
+        /// Index of the last entry, according to the last log file.
         last: Option<u64>,
-        /// Up to where the log was synced, in bytes since its beginning.
+        /// The synced position, in bytes from the start of the log.
         synced: u64,
         /// The last entry at the synced position.
         synced_last: Option<u64>,
     },
-    /// There are snapshots, but the log that belongs to them is gone, and the votes with it.
+    /// Snapshots exist but the log is missing, so this server's vote is lost too.
     #[error(
         "snapshots exist, but the raft log in {path} is gone; bring it back, or {}",
         ANEW

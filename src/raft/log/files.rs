@@ -1,7 +1,7 @@
-//! The files of the log: which there are, and what is in them.
+//! Lists and parses the log's files.
 //!
-//! A file's name says how many bytes of the log come before it. Each file but the first begins with
-//! a record of the log's state at that point, its owner included.
+//! A file is named after its byte offset in the log. Every file except the first starts with a
+//! checkpoint record of the log's state, including the id of the raft node that owns the log.
 
 use std::fs;
 use std::io;
@@ -17,11 +17,10 @@ use super::codec::Owner;
 use super::writer::LogTypes;
 use crate::types::RaftId;
 
-/// One file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
-    /// Bytes of the log before this file.
+    /// Byte offset of this file in the log.
     pub(super) begin: u64,
     /// The size of the file, in bytes.
     pub(super) len: u64,
@@ -33,7 +32,7 @@ impl LogFile {
     }
 }
 
-/// The files of a log in their order.
+/// Lists the log's files, oldest first.
 pub(super) fn list(dir: &Path) -> io::Result<Vec<LogFile>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -61,16 +60,16 @@ pub(super) fn newest(dir: &Path) -> io::Result<PathBuf> {
     newest.ok_or_else(|| io::ErrorKind::NotFound.into())
 }
 
-/// What a file holds.
+/// A summary of the records in one log file.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
-    /// Where its last whole record ends, in bytes.
+    /// Byte offset at which the last complete record ends.
     pub(super) end: usize,
-    /// The last entry as of that record.
+    /// The log's last entry after replaying the records up to `end`.
     pub(super) last: Option<LogId>,
-    /// The owner, if the file names one.
+    /// The raft node that owns the log, if the file records it.
     pub(super) owner: Option<RaftId>,
-    /// Why the next record cannot be read; none at the end of the file.
+    /// Why the record at `end` is unreadable; `None` if the whole file is valid.
     pub(super) damage: Option<Damage>,
 }
 
@@ -107,10 +106,10 @@ fn in_words(error: &io::Error) -> &'static str {
     }
 }
 
-/// One record, as the log's library writes it.
+/// A record in the format of the `raft-log` crate.
 pub(super) type Record = RaftLogRecord<LogTypes>;
 
-/// The records of a file in their order, up to the end or the first that cannot be read.
+/// Iterates over a file's records. Stops after yielding the first error.
 pub(super) fn records(bytes: &[u8]) -> impl Iterator<Item = Result<Record, Damage>> {
     let mut rest = bytes;
     std::iter::from_fn(move || {
@@ -129,7 +128,7 @@ pub(super) fn records(bytes: &[u8]) -> impl Iterator<Item = Result<Record, Damag
     })
 }
 
-/// Reads records up to the end or the first that cannot be read.
+/// Summarizes a file's records, stopping at the first unreadable record.
 pub(super) fn read(bytes: &[u8]) -> Contents {
     let mut found = Contents {
         end: bytes.len(),

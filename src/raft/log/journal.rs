@@ -1,5 +1,5 @@
-//! The log for storage that is not a directory. It is held in memory, and each change is appended
-//! to the store's journal, which is replayed at startup.
+//! A raft log backed by a [`Store`] instead of a directory. The log is held in memory, and each
+//! change is appended to the store's journal, which is replayed at startup.
 //!
 //! The journal is never compacted; it is meant for simulated disks, which do not live long.
 
@@ -24,7 +24,7 @@ enum Record {
     Purged(LogId),
 }
 
-/// A log in a journal.
+/// An in-memory log that persists each change to the journal of a [`Store`].
 #[derive(Debug)]
 pub(super) struct JournalLog {
     memory: MemoryLog,
@@ -45,7 +45,7 @@ impl JournalLog {
         &self.memory
     }
 
-    /// Writes a vote; the future ends when it is on disk.
+    /// Writes a vote. The future completes when the vote is durable.
     pub(super) fn save_vote(
         &mut self,
         vote: &Vote,
@@ -69,7 +69,7 @@ impl JournalLog {
         Ok(())
     }
 
-    /// Removes the entries after `keep`. The future completes when that is on disk.
+    /// Removes the entries after `keep`. The future completes when the truncation is durable.
     pub(super) fn truncate_after(
         &mut self,
         keep: Option<LogId>,

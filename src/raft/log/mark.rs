@@ -24,13 +24,13 @@ const MODE: u32 = 0o600;
 /// A position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Point {
-    /// Bytes since the beginning of the log, purged ones included.
+    /// Byte offset from the start of the log, counting purged data.
     pub(super) bytes: u64,
     /// The last entry at this position.
     pub(super) last: Option<LogId>,
 }
 
-/// The open mark.
+/// The open sync mark file, which records how much of the log is durable.
 #[derive(Debug)]
 pub(super) struct Mark {
     path: PathBuf,
@@ -38,12 +38,12 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// Where the mark of a log is.
+    /// The path of the sync mark file in a log directory.
     pub(super) fn path(dir: &Path) -> PathBuf {
         dir.join(FILE)
     }
 
-    /// Reads the mark of a log; none if there is none that can be read.
+    /// Reads the synced position. Returns `None` if the file is missing or invalid.
     pub(super) fn read(dir: &Path) -> io::Result<Option<Point>> {
         let path = Self::path(dir);
         let bytes = match fs::read(&path) {
@@ -58,7 +58,7 @@ impl Mark {
         Ok(point)
     }
 
-    /// Sets the mark, synced, and keeps it open.
+    /// Opens or creates the sync mark file, writes `point` to it and syncs it.
     pub(super) fn open(dir: &Path, point: Point) -> io::Result<Self> {
         let path = Self::path(dir);
         let file = OpenOptions::new()
@@ -75,8 +75,9 @@ impl Mark {
         Ok(mark)
     }
 
-    /// Sets the mark, without a sync. Fails if the file has been unlinked: the log was then deleted
-    /// under the running server, and further writes would be lost when the process exits.
+    /// Records `point` as the synced position, without an fsync. Fails if the file has been
+    /// unlinked, which means that the log was deleted while the server was running. Further writes
+    /// would be lost when the process exits.
     pub(super) fn set(&self, point: Point) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(

@@ -1,11 +1,11 @@
-//! The log of `-dev`: gone with the process.
+//! The in-memory log used in `-dev` mode. Nothing is persisted.
 
 use std::collections::BTreeMap;
 
 use super::super::type_config::{Entry, LogId, Vote, packed_len};
 use super::{Ends, next_index};
 
-/// Entries, vote and marks, as the log on disk keeps them.
+/// Holds the same data as the on-disk log: entries, vote, and purge and commit positions.
 #[derive(Debug, Default)]
 pub(super) struct MemoryLog {
     entries: BTreeMap<u64, Entry>,

@@ -1,4 +1,5 @@
-//! The log store that openraft is given: votes and entries, on disk or, for `-dev`, in memory.
+//! Implements openraft's log storage. Votes and entries are stored on disk, or in memory for
+//! `-dev`.
 //!
 //! Calls from openraft share one lock that is never held across an await. Disk writes go to the
 //! log's own thread, which batches them into one fsync. Nothing is acknowledged before that fsync:
@@ -42,8 +43,9 @@ pub(super) use scan::Scan;
 
 pub use error::LogError;
 
-/// Bytes of entries that one message to a peer carries, unless a single entry is larger. Chosen
-/// so that a slow peer answers within its deadline and a fast one is not slowed by round trips.
+/// Maximum total size of the entries in one message to a peer; a larger entry is sent alone. Small
+/// enough for a slow peer to respond in time, and large enough that round trips do not limit a fast
+/// peer.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// Receives the log's first failure.
@@ -80,7 +82,7 @@ pub(super) struct Ends {
     pub(super) last: Option<LogId>,
 }
 
-/// Tells when nobody uses the log any more and its directory is unlocked.
+/// Signals that every handle to the log has been dropped and its directory is unlocked.
 #[derive(Debug)]
 pub(super) struct Closed(mpsc::Receiver<()>);
 
@@ -93,8 +95,8 @@ impl Closed {
 }
 
 impl LogStore {
-    /// Opens the log in a directory, or makes one in memory, for one raft node. Reads the whole log: call it where
-    /// blocking is allowed.
+    /// Opens the log of raft node `own` in `dir`, or creates an in-memory log if `dir` is `None`.
+    /// Blocks while it reads the whole log.
     ///
     /// # Errors
     /// See [`LogError`].
@@ -152,8 +154,8 @@ impl LogStore {
         }
     }
 
-    /// Waits for the first failed write and returns its file and cause. Nothing is written after
-    /// it. An in-memory log never fails.
+    /// Waits for the first failed write and returns a message with its file and cause. The log
+    /// accepts no writes after a failure. Never returns for an in-memory log.
     pub(super) async fn failed(failure: Option<Failure>) -> String {
         if let Some(mut failure) = failure
             && let Ok(first) = failure.wait_for(Option::is_some).await
@@ -163,7 +165,7 @@ impl LogStore {
         std::future::pending().await
     }
 
-    /// What [`Self::failed`] waits on. It does not keep the log open.
+    /// Returns the receiver to pass to [`Self::failed`]. Holding it does not keep the log open.
     pub(super) fn failure(&self) -> io::Result<Option<Failure>> {
         Ok(match &*self.lock()? {
             Kind::Disk(log) => Some(log.failure()),
@@ -276,9 +278,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
     }
 
-    /// Waits for the truncation to reach the disk. A snapshot installed next may end after the
-    /// truncated entries, and a crash could then leave a log that starts after its own end and
-    /// cannot be opened.
+    /// Truncates the log and waits until the truncation is durable. openraft may next install a
+    /// snapshot that extends past the truncated entries. If a crash then undid the truncation, the
+    /// log's start would lie after its end, and it could not be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let synced = match &mut *self.lock()? {
             Kind::Disk(log) => wait_synced(log.truncate_after(last_log_id)?).boxed(),

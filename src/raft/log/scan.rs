@@ -1,5 +1,4 @@
-//! Reads a log on disk without opening it for writing, for looking at the data of a stopped
-//! server: nothing is cut, written or removed.
+//! Read-only access to an on-disk log, for inspecting the data of a stopped server.
 //!
 //! It makes two passes. The first finds the live records, since an appended entry may have been
 //! truncated or purged later. The second yields the entries one by one, so memory use does not
@@ -20,7 +19,7 @@ use crate::types::RaftId;
 /// A record's location: the offset of its file in the log, and its number within that file.
 type Place = (u64, u64);
 
-/// What a log on disk holds.
+/// The metadata of an on-disk log, and the location of each entry.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Scan {
     /// The raft node that owns the log.
@@ -31,17 +30,17 @@ pub(in crate::raft) struct Scan {
     pub(in crate::raft) committed: Option<LogId>,
     /// The last entry that was purged.
     pub(in crate::raft) purged: Option<LogId>,
-    /// The log ends in a record that was cut off: it was never acknowledged, and the next start
-    /// drops it.
+    /// Whether the log ends in a partly written record. That record was never acknowledged, and is
+    /// dropped at the next start.
     pub(in crate::raft) is_torn: bool,
     entries: BTreeMap<u64, (LogId, Place)>,
 }
 
 impl Scan {
-    /// Indexes the log. The directory must be there, and nobody may have the log open.
+    /// Indexes the log. The directory must exist, and the log must not be open.
     ///
     /// # Errors
-    /// Whatever would keep the log from being opened by its owner.
+    /// Any error that would prevent the server from opening this log.
     pub(in crate::raft) fn of(dir: &Path) -> Result<Self, LogError> {
         check::check(dir)?;
         let mut scan = Self::default();
@@ -82,7 +81,7 @@ impl Scan {
         last.or(self.purged)
     }
 
-    /// Visits the entries after `behind`, in order.
+    /// Visits, in order, the entries that follow the given log id.
     ///
     /// # Errors
     /// `Open`, `Damaged`.

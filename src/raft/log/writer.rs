@@ -1,9 +1,8 @@
 //! The type parameters of the log library, and how the result of a write is reported.
 //!
-//! The library writes on a thread of its own, and that thread ends with the first write or sync
-//! that fails: no later sync can make good what an earlier one lost, so nothing is written after
-//! it. The first failure and its file are reported to all current and future waiters, and the
-//! process must exit.
+//! The library writes on its own thread, which exits at the first failed write or fsync. A later
+//! fsync cannot recover the data that a failed fsync lost, so nothing more is written. The first
+//! failure and its file are reported to all current and future waiters, and the process must exit.
 
 use std::io;
 use std::path::PathBuf;
@@ -19,7 +18,7 @@ use super::files;
 use super::mark::{Mark, Point};
 use crate::types::remedy;
 
-/// What the log's library is instantiated with.
+/// The type parameters for the `raft-log` crate.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(super) struct LogTypes;
 
@@ -39,7 +38,7 @@ impl Types for LogTypes {
     }
 }
 
-/// What all writes of one log share.
+/// State shared by the write callbacks of one log.
 #[derive(Debug)]
 pub(super) struct Writes {
     dir: PathBuf,
@@ -62,8 +61,8 @@ impl Writes {
         self.failure.subscribe()
     }
 
-    /// Records `error` if it is the first, and returns the first failure: later ones only follow
-    /// from it.
+    /// Records `error` unless a failure is already recorded. Always returns the first failure,
+    /// because it is the cause of any later errors.
     pub(super) fn failed(&self, error: &io::Error) -> io::Error {
         self.failure.send_if_modified(|first| {
             let is_first = first.is_none();
@@ -118,7 +117,7 @@ impl Synced {
         });
         let told = marked.map_err(|error| self.writes.failed(&error));
         match waiter {
-            // Nobody waits for the vote any more when raft is being stopped.
+            // The receiver may already have been dropped during shutdown.
             Waiter::Change(waiter) => drop(waiter.send(told)),
             Waiter::Entries(callback) => callback.io_completed(told),
             Waiter::Nobody => {}

@@ -1,4 +1,4 @@
-//! Puts the pieces of a snapshot together.
+//! Reassembles a snapshot that the leader sends in pieces.
 //!
 //! Only one snapshot is assembled at a time. The first piece of another snapshot replaces it,
 //! because its sender is the leader now. Memory grows with the pieces received, never with the
@@ -18,7 +18,7 @@ pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// piece.
 pub(super) const IDLE_MAX: Duration = Duration::from_mins(1);
 
-/// What has arrived of a snapshot.
+/// The receive buffer for the snapshot being transferred, if any.
 #[derive(Debug, Default)]
 pub(super) struct Assembly {
     incoming: Option<Incoming>,
@@ -31,7 +31,7 @@ struct Incoming {
     last_piece: Instant,
 }
 
-/// The progress after a piece.
+/// The state of the transfer after a piece was received.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     /// The number of bytes received, which is the offset of the next piece.
@@ -82,7 +82,7 @@ impl Assembly {
         Ok(Progress::Partly(have))
     }
 
-    /// Forgets a snapshot whose sender went silent.
+    /// Discards a partial snapshot if no piece has arrived for [`IDLE_MAX`].
     pub(super) fn drop_idle(&mut self, now: Instant) {
         self.incoming
             .take_if(|incoming| now.saturating_duration_since(incoming.last_piece) > IDLE_MAX);

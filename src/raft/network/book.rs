@@ -1,9 +1,9 @@
-//! Where peers have moved since the raft configuration was written.
+//! Tracks peers whose address differs from their address in the raft configuration.
 //!
-//! openraft's connections outlive an address change in the configuration. And if a majority has
-//! moved (all servers may get new addresses at once), the configuration cannot be changed at all.
-//! So new addresses are recorded here and looked up before each send. A wrong address does no harm:
-//! the receiver refuses messages meant for another raft id.
+//! openraft keeps using a connection's original address after the configuration changes. And if a
+//! majority has moved (all servers may get new addresses at once), no configuration change can
+//! commit. So new addresses are recorded here and looked up before each send. A wrong address does
+//! no harm: the receiver rejects messages meant for another raft id.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -11,8 +11,8 @@ use std::sync::{PoisonError, RwLock};
 
 use crate::types::RaftId;
 
-/// How many former addresses are remembered per peer. Beyond that they are forgotten, and a
-/// connection configured with a forgotten address uses it unchanged.
+/// Maximum number of former addresses kept per peer. At the limit the set is cleared, and
+/// connections to those addresses are no longer redirected.
 const LEFT_MAX: usize = 64;
 
 /// New addresses by raft id.
@@ -28,7 +28,7 @@ struct Move {
 }
 
 impl AddressBook {
-    /// Notes that a peer, configured at one address, lives at another.
+    /// Records that a peer has moved from the address `configured` to the address `now`.
     pub(in crate::raft) fn moved(&self, id: RaftId, configured: SocketAddr, now: SocketAddr) {
         let mut moves = self.moves.write().unwrap_or_else(PoisonError::into_inner);
         let entry = moves.entry(id).or_insert_with(|| Move {

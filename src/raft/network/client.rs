@@ -1,4 +1,4 @@
-//! The sending side: turns what openraft wants to tell a peer into messages.
+//! Sends openraft's RPCs to peers through the [`Transport`].
 
 use std::fmt;
 use std::future::Future;
@@ -29,16 +29,17 @@ use crate::host::Storage;
 use crate::state::State;
 use crate::types::RaftId;
 
-/// Bytes of a snapshot in one message. Small enough to arrive between two heartbeats on a slow line
-/// (70 Mbit/s), large enough that round trips add little time.
+/// Maximum number of snapshot bytes in one message. Small enough to arrive between two heartbeats
+/// on a slow link (70 Mbit/s), and large enough that round trips add little time.
 const PIECE_BYTES: usize = 1024 * 1024;
 
-/// How long a piece may take; the last one includes decoding, writing and installing.
+/// Timeout for sending one piece of a snapshot. For the last piece, this includes the time the peer
+/// needs to decode, write and install the snapshot.
 const PIECE_DEADLINE: Duration = Duration::from_secs(30);
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 
-/// Makes clients for peers.
+/// Creates a [`Client`] for each peer.
 #[derive(Clone)]
 pub(in crate::raft) struct Connector {
     pub(in crate::raft) own: RaftId,
@@ -72,7 +73,6 @@ impl RaftNetworkFactory<TypeConfig> for Connector {
 }
 
 impl Connector {
-    /// A client for one peer.
     pub(in crate::raft) fn client(&self, target: RaftId, node: &Peer) -> Client {
         Client {
             own: self.own,
@@ -89,7 +89,7 @@ impl Connector {
     }
 }
 
-/// Talks to one peer.
+/// Sends raft RPCs to one peer.
 pub(in crate::raft) struct Client {
     own: RaftId,
     target: RaftId,
@@ -105,8 +105,8 @@ pub(in crate::raft) struct Client {
 }
 
 impl Client {
-    /// Probes a silent leader and returns whether it is gone: the call fails, or the node answers
-    /// that it no longer leads. A timeout does not count, because the leader may just be slow.
+    /// Probes a silent leader. Returns `true` if the request fails or the node reports that it is
+    /// no longer the leader. Returns `false` on a timeout, because the leader may just be slow.
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
         // No node votes for a candidate with an empty log, so this probe has no side effects.
         let question = VoteRequest::new(Vote::new(0, self.own), None);
@@ -139,14 +139,14 @@ impl Client {
                 target,
                 timeout: deadline,
             })),
-            // A refusal is likely to last, so report the peer as unreachable: openraft then backs
-            // off.
+            // A rejected message would probably be rejected again, so report the peer as
+            // unreachable, which makes openraft back off.
             Err(error) => Err(RPCError::Unreachable(Unreachable::from_string(error))),
         }
     }
 
-    /// Sends all pieces. The peer says after each how much it has, and that is where the next
-    /// one begins; an answer that asks to begin again is followed once.
+    /// Sends a snapshot in pieces. Each response reports how many bytes the peer has, which is the
+    /// offset of the next piece. Fails the second time that the offset does not advance.
     async fn send_pieces(
         &self,
         transfer: Transfer,

@@ -1,4 +1,4 @@
-//! The receiving side: takes a peer's message to openraft and its answer back.
+//! Passes incoming raft messages to openraft and encodes its responses.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,7 @@ use super::message::{Envelope, Piece, Reply, Request, pack, unpack};
 use crate::host::Storage;
 use crate::types::RaftId;
 
-/// Takes messages for one raft node.
+/// Handles the incoming messages of one raft node.
 pub(in crate::raft) struct Inbox {
     own: RaftId,
     raft: openraft::Raft<TypeConfig, Machine>,
@@ -76,12 +76,12 @@ impl Inbox {
         self.is_leader_alone.load(Ordering::Relaxed)
     }
 
-    /// Says whether [`Self::take`] would act on a message.
+    /// Checks that a message decodes and is addressed to this node, without processing it.
     pub(in crate::raft) fn inspect(&self, payload: &[u8]) -> Result<(), HandleError> {
         self.open(payload).map(drop)
     }
 
-    /// Reads a message, and refuses one that is meant for another raft node.
+    /// Decodes a message. Fails if it is addressed to another raft node.
     fn open(&self, payload: &[u8]) -> Result<Envelope, HandleError> {
         let envelope: Envelope =
             unpack(payload).map_err(|reason| HandleError::Malformed { reason })?;
@@ -94,7 +94,7 @@ impl Inbox {
         })
     }
 
-    /// Takes one message; see [`Raft::handle`](super::super::Raft::handle).
+    /// Handles one message; see [`Raft::handle`](super::super::Raft::handle).
     pub(in crate::raft) async fn take(&self, payload: Bytes) -> Result<Bytes, HandleError> {
         let malformed = |reason| HandleError::Malformed { reason };
         let envelope = self.open(&payload)?;

@@ -12,37 +12,37 @@ use super::super::type_config::{LogId, TypeConfig, Vote};
 use super::MESSAGE_BYTES_MAX;
 use crate::types::RaftId;
 
-/// A message and whom it is meant for.
+/// A request and the id of the raft node that it is addressed to.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Envelope {
     pub(super) target: RaftId,
     pub(super) request: Request,
 }
 
-/// What one raft node asks of another.
+/// A request from one raft node to another.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Entries, or none as a heartbeat.
+    /// Replicates entries. A request without entries is a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
-    /// Vote for me.
+    /// Requests a vote.
     Vote(VoteRequest<TypeConfig>),
-    /// Would you vote for me?
+    /// Checks whether the receiver would grant a vote, without changing its state.
     PreVote(VoteRequest<TypeConfig>),
-    /// Stand for election now.
+    /// Transfers leadership: the target starts an election at once.
     Transfer(TransferLeaderRequest<TypeConfig>),
     /// A piece of a snapshot.
     Piece(Piece),
-    /// Like `Append`, from a leader that cannot reach a quorum. The receiver does not report it as
-    /// the leader until it can again.
+    /// Like `Append`, but sent by a leader that cannot reach a quorum. The receiver's status shows
+    /// no leader until a normal `Append` arrives.
     Alone(AppendEntriesRequest<TypeConfig>),
 }
 
 /// A piece of a snapshot's bytes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Piece {
-    /// The snapshot and who sends it.
+    /// The snapshot transfer that this piece belongs to.
     pub(super) transfer: Transfer,
-    /// Where the piece belongs.
+    /// Byte offset of this piece in the snapshot.
     pub(super) offset: u64,
     /// The piece itself.
     pub(super) bytes: Bytes,
@@ -55,29 +55,29 @@ pub(super) struct Transfer {
     pub(super) vote: Vote,
     /// Last entry that the snapshot covers.
     pub(super) last_log_id: Option<LogId>,
-    /// Bytes of the whole snapshot.
+    /// Total size of the snapshot, in bytes.
     pub(super) total: u64,
 }
 
-/// The answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
-    /// The answer to `Append` and `Alone`.
+    /// The response to `Append` and `Alone`.
     Append(AppendEntriesResponse<TypeConfig>),
-    /// The answer to `Vote` and `PreVote`.
+    /// The response to `Vote` and `PreVote`.
     Vote(VoteResponse<TypeConfig>),
-    /// The answer to `Transfer`.
+    /// The response to `Transfer`.
     Transfer(TransferLeaderResponse<TypeConfig>),
-    /// The answer to `Piece`: the number of bytes received so far. Continue from that offset.
+    /// The response to `Piece`: the number of bytes received so far. Continue from that offset.
     Have(u64),
-    /// To the last `Piece`.
+    /// The response to the last `Piece` of a snapshot.
     Installed(SnapshotResponse<TypeConfig>),
 }
 
-/// Writes a message.
+/// Encodes a message.
 ///
 /// # Errors
-/// A text that says what cannot be written.
+/// A description of the failure, if the message cannot be serialized or is too large.
 pub(super) fn pack(message: &impl Serialize) -> Result<Bytes, String> {
     let bytes = postcard::to_allocvec(message).map_err(|error| error.to_string())?;
     check_size(bytes.len())?;
@@ -88,7 +88,7 @@ pub(super) fn pack(message: &impl Serialize) -> Result<Bytes, String> {
 /// allocation.
 ///
 /// # Errors
-/// A text that says what is wrong with it.
+/// A description of the failure, if the message is malformed or too large.
 pub(super) fn unpack<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, String> {
     check_size(bytes.len())?;
     match postcard::take_from_bytes(bytes) {

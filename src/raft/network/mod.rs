@@ -1,8 +1,8 @@
-//! Raft's messages: how they leave, how they arrive, and the trait that carries them.
+//! Sends and receives raft messages, and defines the [`Transport`] trait that carries them.
 //!
-//! A message is one value in postcard that names the raft node it is meant for. Its size is
-//! bounded on both sides. Retrying, pacing and batching are openraft's; connections are the
-//! transport's.
+//! A message is a postcard-encoded value that includes its target's raft id. Both sender and
+//! receiver enforce a size limit. openraft handles retries, pacing and batching, and the transport
+//! manages connections.
 
 mod assembly;
 mod book;
@@ -24,29 +24,30 @@ pub(super) use client::Connector;
 pub(super) use inbox::Inbox;
 pub(super) use quorum::Quorum;
 
-/// The largest command, in bytes of postcard: eight times Consul's default limit for a value (512
-/// KiB).
+/// Maximum encoded size of a command, in bytes: eight times Consul's default limit of 512 KiB for a
+/// value.
 pub(super) const COMMAND_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The largest message, in bytes: a full batch of entries, or a single one of the largest size,
-/// with room to spare. The transport may refuse anything larger unread.
+/// Maximum message size, in bytes. It comfortably fits a full batch of entries or one entry of
+/// maximum size. The transport may reject a larger message without reading it.
 pub(super) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A message that was not answered.
+/// Why a request to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransportError {
-    /// No connection, or it broke. Whether the peer acted on the message is not known.
+    /// The connection could not be established or was lost. The peer may have processed the
+    /// message.
     #[error("peer is not reachable: {reason}")]
     Unreachable {
         /// Why the peer was not reached.
         reason: String,
     },
-    /// No answer before the deadline.
+    /// No response before the deadline.
     #[error("peer did not answer in time")]
     TimedOut,
-    /// The peer answered that it will not take the message: it belongs to another cluster, is
-    /// another raft node, or refuses to take part in this bootstrap.
+    /// The peer rejected the message: it belongs to another cluster, has a different raft id, or
+    /// refuses to take part in this bootstrap.
     #[error("peer refused the message: {reason}")]
     Refused {
         /// The reason that the peer gave.
@@ -56,19 +57,18 @@ pub enum TransportError {
 
 /// Carries messages to peers.
 pub trait Transport: Send + Sync + 'static {
-    /// Sends a message and gives the answer: what [`Raft::handle`](super::Raft::handle) returned
-    /// there.
+    /// Sends a message and returns the result of [`Raft::handle`](super::Raft::handle) on the peer.
     ///
-    /// `to` is the peer as configured, at the newest address that raft was told of. `target` is the
-    /// raft node that the message is meant for; the payload names it too. Messages to one peer need
-    /// not keep their order, and heartbeats must not wait behind large messages.
+    /// `to` is the peer's configuration entry with its latest known address. `target` is the peer's
+    /// raft id, which is also encoded in the payload. Messages to one peer may be reordered, and
+    /// heartbeats must not be queued behind large messages.
     ///
     /// # Errors
-    /// See [`TransportError`]. An error that [`Raft::handle`](super::Raft::handle) returned there
-    /// is `Refused`.
+    /// See [`TransportError`]. An error from [`Raft::handle`](super::Raft::handle) on the peer is
+    /// reported as `Refused`.
     ///
     /// # Cancel safety
-    /// Must be safe to drop at any time; the peer may act on the message all the same.
+    /// The future must be safe to drop at any time. The peer may still process the message.
     fn call<'a>(
         &'a self,
         to: &'a Peer,
@@ -78,7 +78,7 @@ pub trait Transport: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Bytes, TransportError>>;
 }
 
-/// A request for a vote, as it is sent.
+/// Encodes a vote request in the wire format.
 #[cfg(test)]
 pub(super) fn vote_request(
     target: RaftId,

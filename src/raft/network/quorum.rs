@@ -1,8 +1,9 @@
-//! Whether a quorum answers this node while it leads.
+//! Detects that this node, as leader, has lost contact with its quorum.
 //!
-//! openraft keeps a leader until it sees a higher term. A leader that can send but not receive
-//! would therefore keep its followers forever. So after two leases without a quorum, it alternates
-//! between pausing its heartbeats, which lets the others elect, and sending them again.
+//! In openraft a leader steps down only when it sees a higher term. A leader that can send but not
+//! receive would therefore suppress elections forever. So after twice the lease duration without a
+//! quorum, it alternates between pausing its heartbeats, which lets the other voters elect a new
+//! leader, and sending them again.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -51,7 +52,7 @@ impl Quorum {
         speaks_after(self.unanswered(began), self.timers)
     }
 
-    /// Time since a quorum last answered, but at most the time since this node became leader.
+    /// Time since a quorum last responded, but at most the time since this node became leader.
     fn unanswered(&self, began: Instant) -> Duration {
         let metrics = self.metrics.get().map(WatchReceiver::borrow_watched);
         let answered = metrics.and_then(|metrics| lease::unanswered(&metrics));

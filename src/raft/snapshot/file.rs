@@ -1,18 +1,19 @@
-//! One snapshot as bytes, and as a file.
+//! The snapshot file format.
 //!
 //! ```text
 //! 8 bytes   "QRSNAP" and the version, 2 bytes big endian
 //! 8 bytes   length of the body, big endian
 //! 32 bytes  SHA-256 of the body
-//! body      what it covers, and the state, in postcard; in version 2 also the removed servers, in
-//!           version 3 those and autopilot's settings, in version 4 those and the tables that came
-//!           with services
+//! body      in postcard: the snapshot's metadata and the state, followed by
+//!           the removed servers (since version 2), autopilot's settings (since version 3)
+//!           and the tables of services, checks, sessions and so on (since version 4)
 //! ```
 //!
-//! The lowest version that can represent the state is written, so that older programs read it.
+//! The encoder uses the lowest version that can represent the state, so that older releases can
+//! read the snapshot.
 //!
-//! The same bytes go to a peer that is too far behind for the log. A file is written atomically:
-//! temporary file, fsync, rename, fsync of the directory.
+//! The same encoding is sent to a peer that needs entries already purged from the log. A file is
+//! written atomically: temporary file, fsync, rename, fsync of the directory.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -37,7 +38,7 @@ const VERSION_TABLES: u16 = 4;
 const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";
 
-/// Writes a snapshot as bytes.
+/// Encodes a snapshot.
 ///
 /// # Errors
 /// `Encode`.
@@ -71,7 +72,7 @@ pub(in crate::raft) fn encode(
     Ok(bytes)
 }
 
-/// Reads a snapshot from bytes.
+/// Decodes a snapshot and verifies its checksum.
 ///
 /// # Errors
 /// `Damaged`.
@@ -116,7 +117,7 @@ fn read_body(version: u16, body: &[u8]) -> Result<(SnapshotMeta, State), postcar
     Ok((meta, state.with_tables(tables)))
 }
 
-/// Takes the first bytes off.
+/// Consumes and returns the first `N` bytes.
 fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], SnapshotError> {
     let (head, rest) = bytes
         .split_first_chunk()
@@ -131,7 +132,7 @@ fn damaged(reason: &str) -> SnapshotError {
     }
 }
 
-/// The name of a snapshot's file: names sort as the snapshots do.
+/// The file name of a snapshot. Numbers are zero-padded, so names sort from oldest to newest.
 pub(super) fn name(last: Option<LogId>) -> String {
     let (term, index) = last.map_or((0, 0), |last| {
         (last.committed_leader_id().term, last.index())

@@ -1,11 +1,11 @@
-//! Keeps the last snapshots: two files on disk, the newest in memory.
+//! Stores the two newest snapshots on disk, and caches the newest in memory.
 //!
 //! The newest file is read once, at startup. If it is corrupt, the previous snapshot is used,
 //! provided that the log still holds every later entry. Otherwise raft does not start, and the
 //! error names the file. A corrupt file is renamed and kept for inspection.
 //!
-//! The snapshot in memory shares its nodes with the live state and so costs only what changed
-//! since.
+//! The cached snapshot shares structure with the live state, so it needs extra memory only for data
+//! that has changed since it was taken.
 
 mod file;
 
@@ -26,7 +26,7 @@ use crate::types::remedy;
 
 pub(super) use file::{decode, encode};
 
-/// The file of a store that holds its snapshot.
+/// The name of the snapshot file in a [`Store`].
 const IN_STORE: &str = "raft/snapshot";
 /// How many snapshot files are kept. The older is a fallback if the newer is corrupt.
 const KEPT: usize = 2;
@@ -35,21 +35,20 @@ const KEPT: usize = 2;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("{operation} {path}")]
     Io {
-        /// What was tried: a verb.
+        /// The operation, such as `read` or `rename`.
         operation: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// Why it failed.
+        /// The I/O error.
         source: io::Error,
     },
-    /// What was read is not a snapshot, not of a version this program knows, or its checksum
-    /// does not match.
+    /// The data is not a snapshot, has an unsupported version, or fails its checksum.
     #[error("snapshot is damaged: {reason}")]
     Damaged {
-        /// What is wrong with it.
+        /// What is wrong with the snapshot.
         reason: String,
     },
     /// The state cannot be written as a snapshot.
@@ -58,8 +57,8 @@ pub enum SnapshotError {
         /// The cause.
         reason: String,
     },
-    /// There is a gap between the newest readable snapshot and the start of the log. Unless the
-    /// snapshot is restored, this server has to be wiped and to join again.
+    /// Entries are missing between the newest readable snapshot and the start of the log. Unless a
+    /// newer snapshot file is put back, this server must be wiped and rejoin the cluster.
     #[error(
         "the raft log in {} begins after index {purged} and no snapshot in {dir} reaches it{}; \
          bring a snapshot back, or empty the whole data directory, and the server comes back as a \
@@ -70,18 +69,18 @@ pub enum SnapshotError {
     Gap {
         /// The directory of the snapshots.
         dir: PathBuf,
-        /// Last index that is not in the log any more.
+        /// Index of the last entry purged from the log.
         purged: u64,
         /// The files that could not be read, newest first.
         damaged: Vec<PathBuf>,
     },
 }
 
-/// The newest good snapshot, and the files that are damaged.
+/// The newest valid snapshot, and the paths of any newer, corrupt files.
 type Seen = (Option<Snapshot>, Vec<PathBuf>);
 
 impl SnapshotError {
-    /// The failure of a write in one line: file, cause, remedy.
+    /// Converts a write failure to an I/O error whose message gives the file, cause and remedy.
     pub(super) fn into_io(self) -> io::Error {
         let kind = match &self {
             Self::Io { source, .. } => source.kind(),
@@ -97,7 +96,7 @@ impl SnapshotError {
     }
 }
 
-/// The log that a directory of snapshots belongs to.
+/// The log directory next to a snapshot directory.
 fn log_beside(snapshots: &Path) -> PathBuf {
     snapshots.with_file_name("log")
 }
@@ -124,8 +123,8 @@ pub(super) struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Opens the directory and reads the newest good snapshot. `purged` is the last entry that
-    /// the log does not hold any more. Blocks.
+    /// Opens the directory and reads the newest valid snapshot. `purged` is the last entry purged
+    /// from the log. Blocks.
     ///
     /// # Errors
     /// `Io`, or `Gap` if entries are missing between the snapshot and the log.
@@ -140,7 +139,7 @@ impl SnapshotStore {
         Ok(Self::new(dir.into(), found))
     }
 
-    /// Like [`SnapshotStore::open`], for a store, which holds a single snapshot.
+    /// Like [`SnapshotStore::open`], but backed by a [`Store`], which keeps only one snapshot.
     ///
     /// # Errors
     /// `Io`, `Damaged`, or `Gap` if entries are missing between the snapshot and the log.
@@ -182,10 +181,11 @@ impl SnapshotStore {
         self.current.load().as_deref().cloned()
     }
 
-    /// Writes a snapshot and makes it the newest, unless a newer one is there. Blocks.
+    /// Writes a snapshot and makes it current, unless the current snapshot is at least as new.
+    /// Blocks.
     ///
     /// # Errors
-    /// `Io` or `Encode`; the snapshots from before are untouched.
+    /// `Io` or `Encode`; existing snapshots are untouched.
     pub(super) fn save(&self, meta: SnapshotMeta, state: State) -> Result<(), SnapshotError> {
         // The lock guards no data, so poisoning can be ignored.
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -219,7 +219,7 @@ impl SnapshotStore {
 /// Writes a snapshot into a directory, replacing any that ends at the same entry. Blocks.
 ///
 /// # Errors
-/// `Io` or `Encode`; the snapshots from before are untouched.
+/// `Io` or `Encode`; existing snapshots are untouched.
 pub(super) fn replace(dir: &Path, meta: &SnapshotMeta, state: &State) -> Result<(), SnapshotError> {
     file::prepare_dir(dir)?;
     file::write(dir, &file::name(meta.last_log_id), &encode(meta, state)?)?;
@@ -267,7 +267,7 @@ pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<Seen, SnapshotEr
     Ok((found, damaged))
 }
 
-/// Checks that the log takes over where the snapshot ends.
+/// Checks that the snapshot covers every entry purged from the log.
 fn check_reach(
     dir: &Path,
     found: Option<&Snapshot>,
@@ -285,7 +285,7 @@ fn check_reach(
     }
 }
 
-/// Renames damaged files, so that they are neither read nor counted again.
+/// Renames corrupt files, so that they are not read again and do not count towards [`KEPT`].
 fn set_aside(damaged: &[PathBuf]) -> Result<(), SnapshotError> {
     for path in damaged {
         let aside = path.with_extension("damaged");
