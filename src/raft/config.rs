@@ -71,8 +71,8 @@ pub struct RaftConfig {
     /// detects a dead leader sooner but causes more spurious elections on a busy machine.
     pub multiplier: u32,
     /// A snapshot is made once this many entries were committed since the last one; default 16,384
-    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more. A state with
-    /// many keys waits for up to eight times as many entries.
+    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more. A state
+    /// with many keys waits for up to eight times as many entries.
     pub snapshot_threshold: u64,
     /// How many entries covered by a snapshot stay in the log, for slightly lagging peers; default
     /// 10,240 (`raft_trailing_logs`).
@@ -140,7 +140,7 @@ impl Timers {
     }
 
     /// Timeout for the response to a heartbeat.
-    const fn answer(self) -> Duration {
+    const fn heartbeat_timeout(self) -> Duration {
         self.percent(70)
     }
 
@@ -161,12 +161,12 @@ impl Timers {
     }
 
     /// How long the leader may be silent before a voter probes its port.
-    pub(super) const fn doubt(self) -> Duration {
+    pub(super) const fn probe_delay(self) -> Duration {
         self.percent(70)
     }
 
     /// Extra delay before an election, beyond the lease, if the silent leader may still be running.
-    pub(super) const fn patience(self) -> Duration {
+    pub(super) const fn grace_period(self) -> Duration {
         self.percent(40)
     }
 
@@ -178,20 +178,20 @@ impl Timers {
 
     /// How long a leader without a quorum pauses its heartbeats, so that the other voters can elect
     /// a new leader.
-    pub(super) const fn hold_back(self) -> Duration {
+    pub(super) const fn heartbeat_pause(self) -> Duration {
         self.percent(300)
     }
 
     /// A leader that is silent, or has no quorum, for this long (four leases) is no longer reported
     /// as the leader.
-    pub(super) const fn silence(self) -> Duration {
+    pub(super) const fn contact_timeout(self) -> Duration {
         self.percent(400)
     }
 
     /// Deadline for a message with entries, including the peer's fsync. Longer than a heartbeat's
     /// deadline, because giving up on a slow disk only makes it write the entries twice.
     pub(super) const fn append_deadline(self) -> Duration {
-        self.silence()
+        self.contact_timeout()
     }
 }
 
@@ -215,7 +215,7 @@ impl RaftConfig {
             // openraft's own timers are off; see `pace`. The three intervals below therefore act as
             // the heartbeat deadline, the vote deadline and the lease.
             enable_tick: false,
-            heartbeat_interval: millis(timers.answer()),
+            heartbeat_interval: millis(timers.heartbeat_timeout()),
             election_timeout_min: millis(timers.vote()),
             election_timeout_max: millis(timers.lease()),
             // A restarted leader must win a new election. Entries are synced to disk but the commit
@@ -248,7 +248,7 @@ mod tests {
         for (multiplier, round_trip) in [(1, 75), (5, 300)] {
             let timers = Timers::of(multiplier);
             let round_trip = Duration::from_millis(round_trip);
-            assert!(timers.answer() > round_trip + timers.skew());
+            assert!(timers.heartbeat_timeout() > round_trip + timers.skew());
             // The next heartbeat may be sent up to one interval later.
             assert!(timers.lease() > round_trip + timers.heartbeat());
             assert!(timers.lease() * 2 > round_trip * 2 + timers.heartbeat());

@@ -14,7 +14,7 @@ const CLOSE_DEADLINE: Duration = Duration::from_secs(5);
 
 /// How long [`Raft::step_down`] waits for the next leader to commit or discard pending writes. That
 /// normally takes only a round trip and an fsync.
-const SETTLE_WITHIN: Duration = Duration::from_secs(2);
+const PENDING_WRITES_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Raft {
     /// Waits until raft fails and returns the reason. Never returns after [`Self::shutdown`]. A
@@ -64,12 +64,12 @@ impl Raft {
     /// See [`TransferError`].
     pub async fn step_down(&self, to: Option<RaftId>) -> Result<bool, TransferError> {
         self.transfer_leader(to).await?;
-        Ok(self.settle(SETTLE_WITHIN).await)
+        Ok(self.await_pending_writes(PENDING_WRITES_TIMEOUT).await)
     }
 
     /// Waits until every entry now in the log has been applied or truncated. Returns `false` on
     /// timeout or if raft stops.
-    pub(super) async fn settle(&self, within: Duration) -> bool {
+    pub(super) async fn await_pending_writes(&self, within: Duration) -> bool {
         let last = self.status().last_log;
         let mut watch = self.watch_status();
         let settled = watch.wait_for(|now| {

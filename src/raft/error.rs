@@ -54,7 +54,7 @@ impl RaftError {
 
     pub(super) fn stopped(fatal: &Fatal<TypeConfig>) -> Self {
         Self::Stopped {
-            reason: words(fatal),
+            reason: root_cause(fatal),
         }
     }
 }
@@ -230,13 +230,13 @@ pub enum HandleError {
 impl HandleError {
     pub(super) fn stopped(fatal: &(dyn Error + 'static)) -> Self {
         Self::Stopped {
-            reason: words(fatal),
+            reason: root_cause(fatal),
         }
     }
 }
 
 /// The message of the innermost error, without the wrappers that openraft adds.
-pub(super) fn words(error: &(dyn Error + 'static)) -> String {
+pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut deepest = error;
     while let Some(source) = deepest.source() {
         deepest = source;
@@ -247,9 +247,9 @@ pub(super) fn words(error: &(dyn Error + 'static)) -> String {
 /// Carries a storage error's message through openraft unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct OwnWords(String);
+pub(super) struct ErrorMessage(String);
 
-impl openraft::errors::ErrorSource for OwnWords {
+impl openraft::errors::ErrorSource for ErrorMessage {
     fn from_error<E: Error + 'static>(error: &E) -> Self {
         Self(error.to_string())
     }
@@ -270,7 +270,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
         let refused = match error {
             OpenraftError::APIError(refused) => refused,
             OpenraftError::Fatal(fatal) => {
-                let reason = words(&fatal);
+                let reason = root_cause(&fatal);
                 return Self::Stopped { reason };
             }
         };
@@ -298,7 +298,7 @@ impl From<Openraft<LinearizableReadError<TypeConfig>>> for ReadError {
             }
             OpenraftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Self::NoQuorum,
             OpenraftError::Fatal(fatal) => Self::Stopped {
-                reason: words(&fatal),
+                reason: root_cause(&fatal),
             },
         }
     }
@@ -309,7 +309,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for MembershipError {
         let refused = match error {
             OpenraftError::APIError(refused) => refused,
             OpenraftError::Fatal(fatal) => {
-                let reason = words(&fatal);
+                let reason = root_cause(&fatal);
                 return Self::Stopped { reason };
             }
         };

@@ -16,14 +16,14 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 
 use super::config::Timers;
-use super::error::{HandleError, RaftError, ReadError, WriteError, words};
+use super::error::{HandleError, RaftError, ReadError, WriteError, root_cause};
 use super::log::{Closed, Failure};
 use super::machine::{Machine, Published};
 use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Quorum, Transport};
 use super::pace::Pace;
 use super::status::{Contact, Metrics, Status, StatusWatch};
 use super::stores::open_stores;
-use super::type_config::{Peer, Proposal, TypeConfig, packed_len};
+use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
 use super::watchers::Watch;
 use super::{RaftConfig, compaction, lease};
 use crate::host::Storage;
@@ -32,7 +32,7 @@ use crate::types::RaftId;
 
 /// How long a leader waits for an entry to commit. An election takes a fifth of this time, so
 /// reaching the timeout means that the leader is partitioned from its quorum.
-pub(super) const CONFIRM_DEADLINE: Duration = Duration::from_secs(10);
+pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The consistency that a read requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub(super) struct Inner {
     leader_changes: watch::Receiver<()>,
     /// The last term in which this node gave up leadership, plus one; 0 if it never did. Lease
     /// reads are disabled in that term; see [`lease`].
-    barred: AtomicU64,
+    revoked: AtomicU64,
     pub(super) stopping: AtomicBool,
     /// Signals that the log has failed and accepts no more writes.
     pub(super) log_failure: Option<Failure>,
@@ -115,7 +115,7 @@ impl Raft {
         let starting = openraft::Raft::new(own, settings, connector.clone(), log, machine);
         let raft = Box::pin(starting)
             .await
-            .map_err(|fatal| RaftError::restore(&words(&fatal)))?;
+            .map_err(|fatal| RaftError::restore(&root_cause(&fatal)))?;
         quorum.follow(raft.metrics());
         let votes_from = began + wait_to_vote(&raft, timers).await?;
         let inbox = Arc::new(Inbox::new(own, raft.clone(), storage, votes_from));
@@ -129,7 +129,7 @@ impl Raft {
         let compacting = compaction::run(raft.clone(), Arc::clone(&published), config);
         tokio::spawn(compacting);
         let (signal, leader_changes) = watch::channel(());
-        let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers.silence());
+        let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers.contact_timeout());
         tokio::spawn(status.signal_leaders(signal));
         let inner = Inner {
             leader_changes,
@@ -140,7 +140,7 @@ impl Raft {
             timers,
             published,
             book,
-            barred: AtomicU64::new(0),
+            revoked: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
             log_failure,
             voted,
@@ -180,8 +180,8 @@ impl Raft {
     /// # Errors
     /// `Initialize` if this node is not pristine or not in the set; `Stopped`.
     pub async fn initialize(&self, voters: BTreeMap<RaftId, Peer>) -> Result<(), RaftError> {
-        let founding = self.inner.raft.initialize(voters).await;
-        founding.map_err(|error| match error {
+        let initialized = self.inner.raft.initialize(voters).await;
+        initialized.map_err(|error| match error {
             openraft::error::RaftError::APIError(refused) => RaftError::Initialize {
                 reason: refused.to_string(),
             },
@@ -198,7 +198,7 @@ impl Raft {
     /// # Cancel safety
     /// The command may still be written after the future is dropped.
     pub async fn write(&self, command: Command) -> Result<Applied, WriteError> {
-        let bytes = packed_len(&command);
+        let bytes = encoded_len(&command);
         if bytes > COMMAND_BYTES_MAX {
             let max = COMMAND_BYTES_MAX;
             return Err(WriteError::TooLarge { bytes, max });
@@ -206,7 +206,7 @@ impl Raft {
         self.await_lease().await;
         let applied = super::measure::write(&command);
         let writing = Box::pin(self.inner.raft.client_write(Proposal(command.into())));
-        match timeout(CONFIRM_DEADLINE, writing).await {
+        match timeout(COMMIT_TIMEOUT, writing).await {
             Ok(written) => Ok(written.inspect(|_| applied())?.data),
             Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),
         }
@@ -216,12 +216,12 @@ impl Raft {
     /// last acknowledgement is too old. Gives up after twice the lease duration.
     pub(super) async fn await_lease(&self) {
         let lease = self.inner.timers.lease();
-        if !lease::is_over(&self.inner.metrics.borrow_watched(), lease) {
+        if !lease::is_expired(&self.inner.metrics.borrow_watched(), lease) {
             return;
         }
         let mut metrics = self.inner.metrics.clone();
         let answered = async {
-            while lease::is_over(&metrics.borrow_watched(), lease) {
+            while lease::is_expired(&metrics.borrow_watched(), lease) {
                 if metrics.changed().await.is_err() {
                     return;
                 }
@@ -239,7 +239,7 @@ impl Raft {
         let lease = self.inner.timers.read_lease();
         // On a slow link, confirmation takes up to two round trips: one for the heartbeat in flight
         // and one for a new heartbeat.
-        let patience = self.inner.timers.lease() * 2;
+        let max_wait = self.inner.timers.lease() * 2;
         let option = match freshness {
             Freshness::Lease => {
                 if self.is_lease_held(lease) {
@@ -251,28 +251,28 @@ impl Raft {
             Freshness::Quorum => ReadPolicy::ReadIndex.into(),
         };
         let raft = &self.inner.raft;
-        let asking = raft.get_read_linearizer(option.with_wait_timeout(patience));
-        let linearizer = Box::pin(asking).await?;
-        let ready = Box::pin(linearizer.try_await_ready(raft, Some(patience))).await;
+        let request = raft.get_read_linearizer(option.with_wait_timeout(max_wait));
+        let linearizer = Box::pin(request).await?;
+        let ready = Box::pin(linearizer.try_await_ready(raft, Some(max_wait))).await;
         match ready {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::NoQuorum),
             Err(fatal) => Err(ReadError::Stopped {
-                reason: words(&fatal),
+                reason: root_cause(&fatal),
             }),
         }
     }
 
     fn is_lease_held(&self, lease: Duration) -> bool {
-        let barred = self.inner.barred.load(Ordering::Acquire).checked_sub(1);
+        let revoked = self.inner.revoked.load(Ordering::Acquire).checked_sub(1);
         let metrics = self.inner.metrics.borrow_watched();
-        lease::holds(&metrics, barred, lease)
+        lease::holds(&metrics, revoked, lease)
     }
 
     /// Disables lease reads for this term, because leadership is about to be transferred.
-    pub(super) fn bar_lease(&self, term: u64) {
+    pub(super) fn revoke_lease(&self, term: u64) {
         self.inner
-            .barred
+            .revoked
             .fetch_max(term.saturating_add(1), Ordering::AcqRel);
     }
 
@@ -315,14 +315,18 @@ impl Raft {
 
     /// Returns a watcher for changes of [`Self::status`].
     pub fn watch_status(&self) -> StatusWatch {
-        let (inbox, silence) = (&self.inner.inbox, self.inner.timers.silence());
-        StatusWatch::new(&self.inner.raft, Arc::clone(inbox), silence)
+        let (inbox, contact_timeout) = (&self.inner.inbox, self.inner.timers.contact_timeout());
+        StatusWatch::new(&self.inner.raft, Arc::clone(inbox), contact_timeout)
     }
 
     /// The current leader and the time since this node last heard from it.
     pub(crate) fn contact(&self) -> Contact {
         let metrics = self.inner.metrics.borrow_watched();
-        Contact::new(&metrics, &self.inner.inbox, self.inner.timers.silence())
+        Contact::new(
+            &metrics,
+            &self.inner.inbox,
+            self.inner.timers.contact_timeout(),
+        )
     }
 
     /// Answers a query from [`Self::state`], without cloning the state.
@@ -405,9 +409,9 @@ async fn wait_to_vote(
     raft: &openraft::Raft<TypeConfig, Machine>,
     timers: Timers,
 ) -> Result<Duration, RaftError> {
-    let spoke = raft.is_initialized().await;
+    let initialized = raft.is_initialized().await;
     let is_alone = lease::is_only_voter(&raft.metrics().borrow_watched());
-    let waits = spoke.map_err(|fatal| RaftError::stopped(&fatal))? && !is_alone;
+    let waits = initialized.map_err(|fatal| RaftError::stopped(&fatal))? && !is_alone;
     Ok(if waits {
         timers.restart()
     } else {

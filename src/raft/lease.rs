@@ -12,7 +12,7 @@
 //!
 //! A restarted voter has forgotten when it last heard from the leader, so it waits out the read
 //! lease before voting (`Inbox::votes_from`). Leadership ends before the lease expires only if the
-//! leader transfers it or is removed. Checking `barred_term` and the voter set covers both cases.
+//! leader transfers it or is removed. Checking `revoked_term` and the voter set covers both cases.
 
 use std::time::Duration;
 
@@ -22,17 +22,17 @@ use super::type_config::TypeConfig;
 use crate::types::RaftId;
 
 /// Whether this node may serve a read locally: it is the leader, its read lease of length `lease`
-/// is valid, and all acknowledged writes are applied. `barred_term` is the last term in which it
+/// is valid, and all acknowledged writes are applied. `revoked_term` is the last term in which it
 /// gave up leadership.
 pub(super) fn holds(
     metrics: &RaftMetrics<TypeConfig>,
-    barred_term: Option<u64>,
+    revoked_term: Option<u64>,
     lease: Duration,
 ) -> bool {
     let term = metrics.current_term;
     metrics.running_state.is_ok()
         && metrics.state == ServerState::Leader
-        && barred_term.is_none_or(|barred| term > barred)
+        && revoked_term.is_none_or(|revoked| term > revoked)
         && metrics
             .last_applied
             .is_some_and(|applied| applied.committed_leader_id().term == term)
@@ -42,12 +42,12 @@ pub(super) fn holds(
 
 /// Whether this node leads but the quorum's last acknowledgement is older than the lease, so that
 /// openraft would reject a write. On a slow link this happens between acknowledgements.
-pub(super) fn is_over(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
+pub(super) fn is_expired(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
     metrics.state == ServerState::Leader && !is_acked_within(metrics, lease)
 }
 
 /// Time since this leader sent the last message that a quorum acknowledged, if any.
-pub(super) fn unanswered(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
+pub(super) fn since_quorum_ack(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
     if is_only_voter(metrics) {
         return Some(Duration::ZERO);
     }
@@ -67,5 +67,5 @@ pub(super) fn is_only_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
 }
 
 fn is_acked_within(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
-    unanswered(metrics).is_some_and(|ago| ago < lease)
+    since_quorum_ack(metrics).is_some_and(|ago| ago < lease)
 }

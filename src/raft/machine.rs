@@ -45,7 +45,7 @@ impl Published {
 
     /// Watches for future changes that affect a query.
     pub(super) fn watch(&self, query: &Query) -> Watch {
-        self.watchers.enter(self.state.load().topics(query))
+        self.watchers.register(self.state.load().topics(query))
     }
 
     /// Whether the key is in its lock delay, which starts when the session holding its lock ends.

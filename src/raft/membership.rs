@@ -13,8 +13,8 @@ use openraft::error::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Membership, Precondition};
 use tokio::time::error::Elapsed;
 
-use super::error::{MembershipError, TransferError, words};
-use super::handle::{CONFIRM_DEADLINE, Raft};
+use super::error::{MembershipError, TransferError, root_cause};
+use super::handle::{COMMIT_TIMEOUT, Raft};
 use super::status::{PeerStatus, Status};
 use super::type_config::{Payload, Peer, TypeConfig};
 use crate::types::RaftId;
@@ -53,7 +53,7 @@ impl Raft {
         let last = status.last_log.map_or(0, |(index, _)| index);
         let behind = peer.matched.map(|matched| last.saturating_sub(matched));
         let is_near = behind.is_some_and(|behind| behind <= PROMOTE_LAG_MAX);
-        if !(is_near && self.is_answering(peer)) {
+        if !(is_near && self.is_responsive(peer)) {
             let matched = peer.matched;
             return Err(MembershipError::Behind { id, matched, last });
         }
@@ -75,7 +75,7 @@ impl Raft {
             return Ok(());
         }
         if id == status.id {
-            self.bar_lease(status.term);
+            self.revoke_lease(status.term);
         }
         let remove = |members: &mut Members| {
             members.voters.remove(&id);
@@ -114,21 +114,21 @@ impl Raft {
             .leading()
             .map_err(|leader| TransferError::NotLeader { leader })?;
         let candidates = status.voters().filter(|peer| {
-            peer.id != status.id && to.is_none_or(|to| to == peer.id) && self.is_answering(peer)
+            peer.id != status.id && to.is_none_or(|to| to == peer.id) && self.is_responsive(peer)
         });
         let target = candidates
             .max_by_key(|peer| peer.matched)
             .ok_or(TransferError::NoTarget)?;
         let id = target.id;
-        self.bar_lease(status.term);
+        self.revoke_lease(status.term);
         let stopped = |reason: String| TransferError::Stopped { reason };
         let triggered = self.inner.raft.trigger().transfer_leader(id).await;
-        triggered.map_err(|fatal| stopped(words(&fatal)))?;
+        triggered.map_err(|fatal| stopped(root_cause(&fatal)))?;
         let mut watch = self.watch_status();
         let handed_over = watch.wait_for(|now| {
             now.term > status.term && now.leader.as_ref().is_some_and(|(id, _)| *id != now.id)
         });
-        let deadline = self.inner.timers.silence();
+        let deadline = self.inner.timers.contact_timeout();
         match tokio::time::timeout(deadline, handed_over).await {
             Ok(Ok(now)) => match (to, now.leader) {
                 (Some(id), Some((by, _))) if by != id => Err(TransferError::TookOver { id, by }),
@@ -151,7 +151,7 @@ impl Raft {
 
     /// Whether a peer responded within twice the lease duration. On a slow link, a healthy peer's
     /// last response can be more than one lease old.
-    fn is_answering(&self, peer: &PeerStatus) -> bool {
+    fn is_responsive(&self, peer: &PeerStatus) -> bool {
         let recent = self.inner.timers.lease() * 2;
         peer.last_answer.is_some_and(|ago| ago <= recent)
     }
@@ -196,7 +196,7 @@ struct Members {
 async fn confirmed<R>(
     changing: impl Future<Output = Result<R, OpenraftError>>,
 ) -> Result<(), MembershipError> {
-    match tokio::time::timeout(CONFIRM_DEADLINE, Box::pin(changing)).await {
+    match tokio::time::timeout(COMMIT_TIMEOUT, Box::pin(changing)).await {
         Ok(confirmed) => {
             confirmed?;
             Ok(())

@@ -117,8 +117,8 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
     peers.sort_by(|a, b| (&a.peer.name, a.id).cmp(&(&b.peer.name, b.id)));
     Ok(Stored {
         term: data.scan.vote.map_or(0, |vote| vote.leader_id.term),
-        last: data.last().as_ref().map(place),
-        snapshot: data.start.applied.as_ref().map(place),
+        last: data.last().as_ref().map(index_and_term),
+        snapshot: data.start.applied.as_ref().map(index_and_term),
         committed: data.committed().map(|id| id.index()),
         peers,
         is_torn: data.scan.is_torn,
@@ -140,9 +140,9 @@ pub fn write_snapshot(
     let end = data.end(dir, upto)?;
     let mut replay = data.start.clone();
     data.scan
-        .each_behind(&log_dir(dir), data.start.applied, |entry| {
+        .for_each_after(&log_dir(dir), data.start.applied, |entry| {
             if Some(entry.log_id) <= end {
-                replay.take(entry);
+                replay.apply(entry);
             }
         })?;
     let voters = peers.iter().filter(|peer| peer.is_voter);
@@ -184,7 +184,7 @@ struct Replay {
 }
 
 impl Replay {
-    fn take(&mut self, entry: Entry) {
+    fn apply(&mut self, entry: Entry) {
         self.applied = Some(entry.log_id);
         match entry.payload {
             EntryPayload::Blank => {}
@@ -253,7 +253,7 @@ impl Data {
     fn last_membership(&self, dir: &Path) -> Result<StoredMembership, OfflineError> {
         let mut last = self.start.membership.clone();
         self.scan
-            .each_behind(&log_dir(dir), self.start.applied, |entry| {
+            .for_each_after(&log_dir(dir), self.start.applied, |entry| {
                 if let EntryPayload::Membership(membership) = entry.payload {
                     last = StoredMembership::new(Some(entry.log_id), membership);
                 }
@@ -281,6 +281,6 @@ fn snapshot_dir(dir: &Path) -> PathBuf {
     dir.join("raft").join("snapshots")
 }
 
-fn place(log_id: &LogId) -> (u64, u64) {
+fn index_and_term(log_id: &LogId) -> (u64, u64) {
     (log_id.index(), log_id.committed_leader_id().term)
 }

@@ -26,7 +26,7 @@ use super::type_config::{Peer, TypeConfig};
 use crate::types::RaftId;
 
 /// Watches the openraft metrics that change only with the vote, the leader or the membership.
-type Node = openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
+type ServerMetrics = openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
 /// Drives the timers of one raft node.
 pub(super) struct Pace {
@@ -38,7 +38,7 @@ pub(super) struct Pace {
 
 /// The inputs of a voter's election timer.
 #[derive(Debug, Clone, Copy)]
-struct Quiet {
+struct ElectionTimer {
     /// The earliest time at which this node may vote after starting.
     since: Instant,
     /// When this node last heard from a leader.
@@ -50,17 +50,17 @@ struct Quiet {
     voted: Option<Instant>,
 }
 
-impl Quiet {
+impl ElectionTimer {
     /// When to start an election. `turn` is the number of voters ahead of this voter.
-    fn stands_at(self, timers: Timers, turn: u32) -> Instant {
-        let patience = if self.is_gone {
+    fn expires_at(self, timers: Timers, turn: u32) -> Instant {
+        let margin = if self.is_gone {
             timers.skew()
         } else {
-            timers.patience()
+            timers.grace_period()
         };
         let free = self
             .heard
-            .map_or(self.since, |heard| heard + timers.lease() + patience);
+            .map_or(self.since, |heard| heard + timers.lease() + margin);
         let voted = self.voted.map(|voted| voted + timers.vote());
         voted.map_or(free, |voted| free.max(voted)) + timers.vote() * turn
     }
@@ -68,7 +68,7 @@ impl Quiet {
 
 /// A voter's position in the order in which voters start elections.
 #[derive(Debug, PartialEq, Eq)]
-struct Seat {
+struct ElectionSlot {
     turn: u32,
     /// The last known leader.
     leader: Option<(RaftId, Peer)>,
@@ -88,7 +88,7 @@ impl Pace {
     }
 
     /// Sends heartbeats for as long as this node leads.
-    async fn lead(&self, node: &mut Node) -> Option<()> {
+    async fn lead(&self, node: &mut ServerMetrics) -> Option<()> {
         let mut beat = interval(self.timers.heartbeat());
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while leads(node) {
@@ -101,8 +101,8 @@ impl Pace {
     }
 
     /// Runs the election timer until this node becomes the leader.
-    async fn follow(&self, node: &mut Node, voted: Option<Instant>) -> Option<()> {
-        let mut quiet = Quiet {
+    async fn follow(&self, node: &mut ServerMetrics, voted: Option<Instant>) -> Option<()> {
+        let mut timer = ElectionTimer {
             since: self.inbox.votes_from(),
             heard: None,
             is_gone: true,
@@ -110,16 +110,16 @@ impl Pace {
         };
         while !leads(node) {
             let heard = self.inbox.last_contact();
-            if heard != quiet.heard {
-                (quiet.heard, quiet.is_gone) = (heard, false);
+            if heard != timer.heard {
+                (timer.heard, timer.is_gone) = (heard, false);
             }
-            let seat = seat(node, heard.is_some());
+            let election_slot = election_slot(node, heard.is_some());
             tokio::select! {
                 changed = node.changed() => {
                     changed.ok()?;
-                    quiet.voted = Some(Instant::now());
+                    timer.voted = Some(Instant::now());
                 }
-                stood = self.wait(&mut quiet, seat) => stood?,
+                waited = self.wait(&mut timer, election_slot) => waited?,
             }
         }
         Some(())
@@ -127,48 +127,52 @@ impl Pace {
 
     /// Waits for the election timeout, probing the silent leader on the way, and then starts an
     /// election. Starts no election if a leader makes contact in the meantime.
-    async fn wait(&self, quiet: &mut Quiet, seat: Option<Seat>) -> Option<()> {
-        let Some(seat) = seat else {
+    async fn wait(
+        &self,
+        timer: &mut ElectionTimer,
+        election_slot: Option<ElectionSlot>,
+    ) -> Option<()> {
+        let Some(election_slot) = election_slot else {
             return std::future::pending().await;
         };
         if let (Some(heard), Some((leader, peer)), false) =
-            (quiet.heard, &seat.leader, quiet.is_gone)
+            (timer.heard, &election_slot.leader, timer.is_gone)
         {
-            sleep_until(heard + self.timers.doubt()).await;
-            if self.inbox.last_contact() != quiet.heard {
+            sleep_until(heard + self.timers.probe_delay()).await;
+            if self.inbox.last_contact() != timer.heard {
                 return Some(());
             }
-            let asking = self.connector.client(*leader, peer);
-            quiet.is_gone = asking.is_gone(self.timers.patience()).await;
+            let client = self.connector.client(*leader, peer);
+            timer.is_gone = client.is_gone(self.timers.grace_period()).await;
         } else {
-            quiet.is_gone = true;
+            timer.is_gone = true;
         }
-        sleep_until(quiet.stands_at(self.timers, seat.turn)).await;
-        if self.inbox.last_contact() == quiet.heard {
-            quiet.voted = Some(Instant::now());
+        sleep_until(timer.expires_at(self.timers, election_slot.turn)).await;
+        if self.inbox.last_contact() == timer.heard {
+            timer.voted = Some(Instant::now());
             self.raft.trigger().elect(true).await.ok()?;
         }
         Some(())
     }
 }
 
-fn leads(node: &Node) -> bool {
+fn leads(node: &ServerMetrics) -> bool {
     node.borrow_watched().state == ServerState::Leader
 }
 
 /// This node's position in the election order; `None` if it is not a voter. If this node has heard
-/// from a leader since startup (`is_led`), that leader is left out of the order, because the
+/// from a leader since startup (`has_leader`), that leader is left out of the order, because the
 /// election is meant to replace it.
-fn seat(node: &Node, is_led: bool) -> Option<Seat> {
+fn election_slot(node: &ServerMetrics, has_leader: bool) -> Option<ElectionSlot> {
     let node = node.borrow_watched();
     let membership = &node.membership_config;
     let leader = node
         .current_leader
-        .filter(|leader| is_led && *leader != node.id);
+        .filter(|leader| has_leader && *leader != node.id);
     let voters: BTreeSet<RaftId> = membership.voter_ids().collect();
     let mut line = voters.iter().filter(|voter| Some(**voter) != leader);
     let turn = line.position(|voter| *voter == node.id)?;
-    Some(Seat {
+    Some(ElectionSlot {
         turn: u32::try_from(turn).ok()?,
         leader: leader.and_then(|id| Some((id, membership.get_node(&id)?.clone()))),
     })
@@ -180,48 +184,48 @@ mod tests {
 
     use super::*;
 
-    fn after(quiet: Quiet, turn: u32) -> Duration {
-        quiet.stands_at(Timers::of(5), turn) - quiet.since
+    fn after(timer: ElectionTimer, turn: u32) -> Duration {
+        timer.expires_at(Timers::of(5), turn) - timer.since
     }
 
     #[test]
     fn a_leader_that_is_gone_is_replaced_when_its_lease_is_over_and_a_silent_one_later() {
         let since = Instant::now();
-        let mut quiet = Quiet {
+        let mut timer = ElectionTimer {
             since,
             heard: Some(since),
             is_gone: true,
             voted: None,
         };
-        assert_eq!(after(quiet, 0), Duration::from_millis(515));
-        assert_eq!(after(quiet, 1), Duration::from_millis(515 + 375));
-        quiet.is_gone = false;
-        assert_eq!(after(quiet, 0), Duration::from_millis(700));
+        assert_eq!(after(timer, 0), Duration::from_millis(515));
+        assert_eq!(after(timer, 1), Duration::from_millis(515 + 375));
+        timer.is_gone = false;
+        assert_eq!(after(timer, 0), Duration::from_millis(700));
     }
 
     #[test]
     fn who_gave_a_vote_lets_it_have_its_effect() {
         let since = Instant::now();
         let voted = Some(since + Duration::from_millis(500));
-        let quiet = Quiet {
+        let timer = ElectionTimer {
             since,
             heard: Some(since),
             is_gone: true,
             voted,
         };
-        assert_eq!(after(quiet, 0), Duration::from_millis(500 + 375));
-        assert_eq!(after(quiet, 2), Duration::from_millis(500 + 3 * 375));
+        assert_eq!(after(timer, 0), Duration::from_millis(500 + 375));
+        assert_eq!(after(timer, 2), Duration::from_millis(500 + 3 * 375));
     }
 
     #[test]
     fn voters_that_never_heard_a_leader_take_turns_from_the_start() {
-        let quiet = Quiet {
+        let timer = ElectionTimer {
             since: Instant::now(),
             heard: None,
             is_gone: true,
             voted: None,
         };
-        assert_eq!(after(quiet, 0), Duration::ZERO);
-        assert_eq!(after(quiet, 1), Duration::from_millis(375));
+        assert_eq!(after(timer, 0), Duration::ZERO);
+        assert_eq!(after(timer, 1), Duration::from_millis(375));
     }
 }

@@ -10,7 +10,7 @@ use openraft::{Instant, RaftMetrics};
 use tokio::sync::watch;
 
 use super::RaftError;
-use super::error::words;
+use super::error::root_cause;
 use super::machine::Machine;
 use super::network::Inbox;
 use super::type_config::{LogId, Peer, TypeConfig};
@@ -127,7 +127,7 @@ pub struct StatusWatch {
     inbox: Arc<Inbox>,
     /// After this long without contact or without a quorum, no leader is reported. openraft would
     /// name the last leader forever, because the term does not advance without a quorum.
-    silence: Duration,
+    contact_timeout: Duration,
 }
 
 impl std::fmt::Debug for StatusWatch {
@@ -140,10 +140,10 @@ impl StatusWatch {
     pub(super) fn new(
         raft: &openraft::Raft<TypeConfig, Machine>,
         inbox: Arc<Inbox>,
-        silence: Duration,
+        contact_timeout: Duration,
     ) -> Self {
         Self {
-            silence,
+            contact_timeout,
             metrics: raft.metrics(),
             data: raft.data_metrics(),
             inbox,
@@ -152,12 +152,17 @@ impl StatusWatch {
 
     /// The current status.
     pub fn status(&self) -> Status {
-        let last_log = self.data.borrow_watched().last_log.as_ref().map(place);
+        let last_log = self
+            .data
+            .borrow_watched()
+            .last_log
+            .as_ref()
+            .map(index_and_term);
         let metrics = self.metrics.borrow_watched();
-        let mut status = plain(&metrics);
+        let mut status = to_status(&metrics);
         // The end of the log comes from the data metrics, which are a separate channel.
         status.last_log = last_log;
-        let contact = Contact::new(&metrics, &self.inbox, self.silence);
+        let contact = Contact::new(&metrics, &self.inbox, self.contact_timeout);
         status.last_contact = contact.age;
         status.leader = status.leader.filter(|_| contact.leader.is_some());
         status
@@ -222,10 +227,14 @@ pub(crate) struct Contact {
 }
 
 impl Contact {
-    pub(super) fn new(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox, silence: Duration) -> Self {
+    pub(super) fn new(
+        metrics: &RaftMetrics<TypeConfig>,
+        inbox: &Inbox,
+        contact_timeout: Duration,
+    ) -> Self {
         let (state, membership) = (state(metrics), &metrics.membership_config);
-        let is_fresh = |age: Option<Duration>| age.is_some_and(|age| age <= silence);
-        let (age, is_led) = if state == ServerState::Leader {
+        let is_fresh = |age: Option<Duration>| age.is_some_and(|age| age <= contact_timeout);
+        let (age, has_leader) = if state == ServerState::Leader {
             let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
             let (answering, all) = membership.voter_ids().fold((0, 0), |(answering, all), id| {
                 (answering + usize::from(answers(&id)), all + 1)
@@ -233,9 +242,9 @@ impl Contact {
             (Some(Duration::ZERO), answering * 2 > all)
         } else {
             let age = inbox.last_contact().map(|heard| heard.elapsed());
-            (age, is_fresh(age) && !inbox.is_leader_alone())
+            (age, is_fresh(age) && !inbox.leader_lacks_quorum())
         };
-        let leader = metrics.current_leader.filter(|_| is_led);
+        let leader = metrics.current_leader.filter(|_| has_leader);
         let leader = leader.and_then(|id| Some(membership.get_node(&id)?.rpc_addr));
         Self { state, leader, age }
     }
@@ -245,7 +254,7 @@ fn last_answer(metrics: &RaftMetrics<TypeConfig>, id: RaftId) -> Option<Duration
     Some(metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?.elapsed())
 }
 
-fn plain(metrics: &RaftMetrics<TypeConfig>) -> Status {
+fn to_status(metrics: &RaftMetrics<TypeConfig>) -> Status {
     let membership = &metrics.membership_config;
     let leader = metrics.current_leader.and_then(|id| {
         let peer = membership.get_node(&id)?;
@@ -259,7 +268,7 @@ fn plain(metrics: &RaftMetrics<TypeConfig>) -> Status {
         last_log: None,
         commit: metrics.local_committed.map(|id| id.index()),
         applied: metrics.last_applied.map(|id| id.index()),
-        snapshot: metrics.snapshot.as_ref().map(place),
+        snapshot: metrics.snapshot.as_ref().map(index_and_term),
         peers: peers(metrics),
         membership_index: membership.log_id().map(|id| id.index()),
         is_membership_settled: metrics.committed_membership_config.log_id() == membership.log_id(),
@@ -268,7 +277,7 @@ fn plain(metrics: &RaftMetrics<TypeConfig>) -> Status {
             .running_state
             .as_ref()
             .err()
-            .map(|fatal| words(fatal)),
+            .map(|fatal| root_cause(fatal)),
     }
 }
 
@@ -298,6 +307,6 @@ fn peers(metrics: &RaftMetrics<TypeConfig>) -> Vec<PeerStatus> {
     metrics.membership_config.nodes().map(of).collect()
 }
 
-fn place(log_id: &LogId) -> (u64, u64) {
+fn index_and_term(log_id: &LogId) -> (u64, u64) {
     (log_id.index(), log_id.committed_leader_id().term)
 }

@@ -21,8 +21,8 @@ pub(super) fn open_stores(
         Storage::Directory(dir) => dir.join("raft"),
         Storage::Store(store) => {
             let (log, closed) = LogStore::open_journal(Arc::clone(store))?;
-            let ends = log.ends().map_err(|error| RaftError::restore(&error))?;
-            let snapshots = SnapshotStore::open_on(Arc::clone(store), ends.purged)?;
+            let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
+            let snapshots = SnapshotStore::open_on(Arc::clone(store), bounds.purged)?;
             return Ok((log, closed, snapshots));
         }
         Storage::Nowhere => {
@@ -35,7 +35,7 @@ pub(super) fn open_stores(
         return Err(LogError::Gone { path: log }.into());
     }
     let (log, closed) = LogStore::open(Some(&log), own)?;
-    let ends = log.ends().map_err(|error| RaftError::restore(&error))?;
-    let snapshots = SnapshotStore::open(Some(snapshots), ends.purged)?;
+    let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
+    let snapshots = SnapshotStore::open(Some(snapshots), bounds.purged)?;
     Ok((log, closed, snapshots))
 }

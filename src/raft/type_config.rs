@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::OwnWords;
+use super::error::ErrorMessage;
 use crate::state::{Applied, Command, State};
 use crate::types::{NodeId, RaftId};
 
@@ -51,7 +51,7 @@ openraft::declare_raft_types!(
         Node = Peer,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, RaftId>,
-        ErrorSource = OwnWords,
+        ErrorSource = ErrorMessage,
 );
 
 /// Term and index of a log entry.
@@ -71,7 +71,7 @@ pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, State>;
 
 /// The size of a value in postcard, computed without writing it; `usize::MAX` if it cannot be
 /// serialized.
-pub(super) fn packed_len(value: &impl Serialize) -> usize {
+pub(super) fn encoded_len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
         .unwrap_or(usize::MAX)
 }

@@ -52,7 +52,7 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.watchers.leave(self.id, &self.interest);
+        self.watchers.unregister(self.id, &self.interest);
     }
 }
 
@@ -63,7 +63,7 @@ impl Watchers {
     }
 
     /// Registers a watch for changes published after this call.
-    pub(super) fn enter(self: &Arc<Self>, interest: Interest) -> Watch {
+    pub(super) fn register(self: &Arc<Self>, interest: Interest) -> Watch {
         let notify = Arc::new(Notify::new());
         let mut waiting = self.lock();
         let id = waiting.next_id;
@@ -79,7 +79,7 @@ impl Watchers {
         }
     }
 
-    fn leave(&self, id: u64, interest: &Interest) {
+    fn unregister(&self, id: u64, interest: &Interest) {
         self.lock().remove(id, interest);
         self.count.fetch_sub(1, Ordering::AcqRel);
     }
@@ -201,11 +201,11 @@ mod tests {
     #[test]
     fn a_change_wakes_those_who_wait_for_it_and_nobody_else() {
         let watchers = Arc::new(Watchers::default());
-        let own = watchers.enter(Interest::Topics(vec![Topic::Key("a/b".into())]));
+        let own = watchers.register(Interest::Topics(vec![Topic::Key("a/b".into())]));
         let (above, beside, all) = (
-            watchers.enter(below("a/")),
-            watchers.enter(below("b")),
-            watchers.enter(below("")),
+            watchers.register(below("a/")),
+            watchers.register(below("b")),
+            watchers.register(below("")),
         );
         let woken = |watch: &Watch| watch.changed().now_or_never().is_some();
         watchers.wake(&key("a/b"));
@@ -226,7 +226,7 @@ mod tests {
     fn nothing_is_left_of_those_who_went() {
         let watchers = Arc::new(Watchers::default());
         let waiting = [below("a"), below("a"), Interest::Topics(vec![Topic::Nodes])];
-        let entered = waiting.map(|interest| watchers.enter(interest));
+        let entered = waiting.map(|interest| watchers.register(interest));
         drop(entered);
         let left = watchers.lock();
         assert!(left.by_topic.is_empty() && left.by_prefix.is_empty() && left.lengths.is_empty());

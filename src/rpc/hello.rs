@@ -85,7 +85,7 @@ pub(super) async fn send(
 /// # Errors
 ///
 /// `Ended` if the connection breaks.
-pub(super) async fn send_bare(to: &mut (impl AsyncWrite + Unpin)) -> Result<(), HelloError> {
+pub(super) async fn send_prelude(to: &mut (impl AsyncWrite + Unpin)) -> Result<(), HelloError> {
     let mut out = Vec::with_capacity(PRELUDE_BYTES);
     out.put_slice(&MAGIC);
     out.put_u16(VERSION);

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
 
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
-use super::listener::{Door, pass_panic_on};
+use super::listener::{Shared, propagate_panic};
 use super::outbox::{Outbox, let_others_queue};
 use super::{Caller, Refusal, Remote, Service};
 use crate::host::Stream;
@@ -29,7 +29,7 @@ struct Done {
 
 /// An inbound connection that has completed the handshake.
 pub(super) struct Inbound<S> {
-    door: Arc<Door<S>>,
+    shared: Arc<Shared<S>>,
     remote: Arc<Remote>,
     may_be_server: bool,
     running: JoinSet<Done>,
@@ -41,9 +41,9 @@ pub(super) struct Inbound<S> {
 }
 
 impl<S: Service> Inbound<S> {
-    pub(super) fn new(door: Arc<Door<S>>, remote: Arc<Remote>, may_be_server: bool) -> Self {
+    pub(super) fn new(shared: Arc<Shared<S>>, remote: Arc<Remote>, may_be_server: bool) -> Self {
         Self {
-            door,
+            shared,
             remote,
             may_be_server,
             running: JoinSet::new(),
@@ -60,23 +60,23 @@ impl<S: Service> Inbound<S> {
     pub(super) async fn run(mut self, stream: Stream) -> io::Result<()> {
         let ended = self.serve(stream).await;
         while let Some(done) = self.running.join_next().await {
-            pass_panic_on(done);
+            propagate_panic(done);
         }
         ended
     }
 
     async fn serve(&mut self, stream: Stream) -> io::Result<()> {
-        let limits = self.door.limits;
-        let stop = self.door.stop.clone();
+        let limits = self.shared.limits;
+        let stop = self.shared.stop.clone();
         let (from, mut to) = tokio::io::split(stream);
         let decoder = FrameDecoder {
             payload_bytes: limits.payload_bytes,
         };
         let mut frames = FramedRead::with_capacity(from, decoder, READ_BYTES);
-        let rest = limits.idle.saturating_mul(2);
+        let idle_timeout = limits.idle.saturating_mul(2);
         let mut last_frame = Instant::now();
-        let alarm = tokio::time::sleep(rest);
-        tokio::pin!(alarm);
+        let idle_timer = tokio::time::sleep(idle_timeout);
+        tokio::pin!(idle_timer);
         let mut stopping = false;
         loop {
             tokio::select! {
@@ -86,7 +86,7 @@ impl<S: Service> Inbound<S> {
                     // Ignore requests that arrive after we queued `Closing`. That frame informs the
                     // peer that they were not run.
                     if !stopping {
-                        self.take(frame?)?;
+                        self.handle_request(frame?)?;
                     }
                 }
                 Some(done) = self.running.join_next() => {
@@ -99,29 +99,29 @@ impl<S: Service> Inbound<S> {
                     stopping = true;
                     self.send(Kind::Closing, self.next_id, Bytes::new());
                 }
-                () = &mut alarm => {
-                    if self.is_quiet() && last_frame.elapsed() >= rest {
+                () = &mut idle_timer => {
+                    if self.is_idle() && last_frame.elapsed() >= idle_timeout {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
-                    alarm.as_mut().reset(Instant::now() + rest);
+                    idle_timer.as_mut().reset(Instant::now() + idle_timeout);
                 }
             }
         }
     }
 
     /// Whether no request is running and nothing waits to be written.
-    fn is_quiet(&self) -> bool {
+    fn is_idle(&self) -> bool {
         self.running.is_empty() && !self.outbox.has_work()
     }
 
     /// Whether another request may be read.
     fn has_room(&self) -> bool {
-        self.running_bytes < self.door.limits.running_bytes
-            && self.outbox.remaining() < self.door.limits.unsent_bytes
+        self.running_bytes < self.shared.limits.running_bytes
+            && self.outbox.remaining() < self.shared.limits.unsent_bytes
     }
 
     /// Checks a request's cluster id and passes the request to the service.
-    fn take(&mut self, frame: Frame) -> io::Result<()> {
+    fn handle_request(&mut self, frame: Frame) -> io::Result<()> {
         let Frame {
             kind,
             id,
@@ -135,14 +135,14 @@ impl<S: Service> Inbound<S> {
             ));
         }
         self.next_id = id.wrapping_add(1);
-        if self.door.identity.admit(&self.remote, cluster).is_err() {
+        if self.shared.identity.admit(&self.remote, cluster).is_err() {
             self.send(Kind::Conflict, id, Bytes::new());
             return Ok(());
         }
-        let permit = Arc::clone(&self.door.running_total).try_acquire_owned();
+        let permit = Arc::clone(&self.shared.running_total).try_acquire_owned();
         let Some(permit) = permit
             .ok()
-            .filter(|_permit| self.running.len() < self.door.limits.running)
+            .filter(|_permit| self.running.len() < self.shared.limits.running)
         else {
             self.send(Kind::Busy, id, Bytes::new());
             return Ok(());
@@ -154,7 +154,7 @@ impl<S: Service> Inbound<S> {
             cluster,
             may_be_server: self.may_be_server,
         };
-        let service = Arc::clone(&self.door.service);
+        let service = Arc::clone(&self.shared.service);
         self.running.spawn(async move {
             let answer = service.call(caller, payload).await;
             drop(permit);
@@ -173,12 +173,12 @@ impl<S: Service> Inbound<S> {
     }
 
     fn answer_one(&mut self, done: Result<Done, JoinError>) {
-        let Some(Done { id, bytes, answer }) = pass_panic_on(done) else {
+        let Some(Done { id, bytes, answer }) = propagate_panic(done) else {
             return;
         };
         self.running_bytes = self.running_bytes.saturating_sub(bytes);
         match answer {
-            Ok(payload) if payload.len() > self.door.limits.payload_bytes => {
+            Ok(payload) if payload.len() > self.shared.limits.payload_bytes => {
                 let reason = format!("the answer of {} bytes is too long", payload.len());
                 self.send(Kind::Refusal, id, reason.into());
             }
@@ -194,7 +194,7 @@ impl<S: Service> Inbound<S> {
         self.outbox.push(Frame {
             kind,
             id,
-            cluster: self.door.identity.cluster(),
+            cluster: self.shared.identity.cluster(),
             payload,
         });
     }

@@ -44,7 +44,7 @@ pub(super) struct Link<'a> {
     /// responses.
     is_closing: bool,
     /// Whether a request has succeeded, which shows that the peer accepts our certificate.
-    is_proven: bool,
+    has_succeeded: bool,
     outbox: Outbox,
 }
 
@@ -57,7 +57,7 @@ impl<'a> Link<'a> {
             sweep_at: SWEEP_MIN,
             next_id: 0,
             is_closing: false,
-            is_proven: false,
+            has_succeeded: false,
             outbox: Outbox::default(),
         }
     }
@@ -95,20 +95,20 @@ impl<'a> Link<'a> {
         };
         let mut frames = FramedRead::with_capacity(from, decoder, READ_BYTES);
         let mut last_request = Instant::now();
-        let alarm = tokio::time::sleep(limits.idle);
-        tokio::pin!(alarm);
+        let idle_timer = tokio::time::sleep(limits.idle);
+        tokio::pin!(idle_timer);
         loop {
             tokio::select! {
                 request = requests.recv(), if !self.is_closing && self.outbox.remaining() < limits.unsent_bytes => {
                     let Some(request) = request else { return Ok(()) };
                     last_request = Instant::now();
-                    self.take_up(request);
+                    self.enqueue(request);
                     let_others_queue(self.waiting.len()).await;
-                    self.take_up_more(requests);
+                    self.enqueue_more(requests);
                 }
                 frame = frames.next() => match frame {
                     Some(frame) => {
-                        self.hand_back(frame?)?;
+                        self.handle_frame(frame?)?;
                         if self.is_closing {
                             self.refuse_queued(requests);
                             if self.waiting.is_empty() {
@@ -120,29 +120,29 @@ impl<'a> Link<'a> {
                 },
                 written = self.outbox.write_some(&mut to, limits.stall),
                     if self.outbox.has_work() => written?,
-                () = &mut alarm => {
+                () = &mut idle_timer => {
                     self.sweep();
                     if self.waiting.is_empty() && last_request.elapsed() >= limits.idle {
                         return Ok(());
                     }
-                    alarm.as_mut().reset(Instant::now() + limits.idle);
+                    idle_timer.as_mut().reset(Instant::now() + limits.idle);
                 }
             }
         }
     }
 
     /// Moves further queued requests to the outbox, so that they go out in the same write.
-    fn take_up_more(&mut self, requests: &mut mpsc::Receiver<Outgoing>) {
+    fn enqueue_more(&mut self, requests: &mut mpsc::Receiver<Outgoing>) {
         while self.outbox.remaining() < self.dialler.limits.unsent_bytes {
             match requests.try_recv() {
-                Ok(request) => self.take_up(request),
+                Ok(request) => self.enqueue(request),
                 Err(_empty_or_closed) => return,
             }
         }
     }
 
     /// Queues a request for writing, unless it has been cancelled.
-    fn take_up(&mut self, request: Outgoing) {
+    fn enqueue(&mut self, request: Outgoing) {
         if request.claimed.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -174,8 +174,8 @@ impl<'a> Link<'a> {
     }
 
     /// Delivers a response to its waiter.
-    fn hand_back(&mut self, frame: Frame) -> io::Result<()> {
-        self.dialler.heard.fetch_add(1, Ordering::Relaxed);
+    fn handle_frame(&mut self, frame: Frame) -> io::Result<()> {
+        self.dialler.frames_received.fetch_add(1, Ordering::Relaxed);
         if frame.kind == Kind::Request {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -183,13 +183,13 @@ impl<'a> Link<'a> {
             ));
         }
         if frame.kind == Kind::Closing {
-            self.give_back(frame.id);
+            self.handle_closing(frame.id);
             return Ok(());
         }
         // The waiter may be missing if the request was cancelled.
         if let Some(waiter) = self.waiting.remove(&frame.id) {
-            let answer = self.judge(frame, waiter.cluster);
-            self.heed(&answer);
+            let answer = self.to_result(frame, waiter.cluster);
+            self.track_tls_status(&answer);
             drop(waiter.reply.send(answer));
         }
         Ok(())
@@ -198,12 +198,12 @@ impl<'a> Link<'a> {
     /// Tracks whether our certificate is accepted. A connection cannot change its certificate, so
     /// after a rejection the next request uses a new connection, which picks up a reloaded
     /// certificate.
-    fn heed(&mut self, answer: &Result<Bytes, RpcError>) {
+    fn track_tls_status(&mut self, answer: &Result<Bytes, RpcError>) {
         let tls = self.dialler.identity.tls();
         match answer {
-            Ok(_) if !self.is_proven => {
+            Ok(_) if !self.has_succeeded => {
                 tls.well(self.remote.addr);
-                self.is_proven = true;
+                self.has_succeeded = true;
             }
             Err(RpcError::Refused { source, .. }) => {
                 if let Some(fault) = Fault::of_refusal(&source.reason) {
@@ -217,7 +217,7 @@ impl<'a> Link<'a> {
 
     /// Handles a `Closing` frame: stops accepting requests, and fails the pending requests with an
     /// id of `from` or higher, which the listener did not run.
-    fn give_back(&mut self, from: u64) {
+    fn handle_closing(&mut self, from: u64) {
         self.is_closing = true;
         let not_sent = RpcError::Broken {
             addr: self.remote.addr,
@@ -243,7 +243,7 @@ impl<'a> Link<'a> {
     }
 
     /// Converts a response frame to the result of its request.
-    fn judge(&self, frame: Frame, ours: Option<ClusterId>) -> Result<Bytes, RpcError> {
+    fn to_result(&self, frame: Frame, ours: Option<ClusterId>) -> Result<Bytes, RpcError> {
         let Frame {
             kind,
             cluster,
@@ -298,13 +298,13 @@ mod tests {
             host: Arc::new(Real),
             identity,
             limits: Limits::default(),
-            heard: Arc::default(),
+            frames_received: Arc::default(),
         };
         let mut link = Link::new(&dialler, Remote { party, addr });
         let mut kept = Vec::new();
         for number in 0..10_000 {
             let (reply, answer) = oneshot::channel();
-            link.take_up(Outgoing {
+            link.enqueue(Outgoing {
                 payload: Bytes::new(),
                 claimed: Arc::default(),
                 reply,

@@ -19,7 +19,7 @@ use crate::tls::{self, Accepted, Fault, TLS_FIRST_BYTE};
 
 /// Backoff after a failed accept, which usually means that file descriptors ran out. It avoids a
 /// busy loop without noticeably delaying connections.
-const ACCEPT_REST: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A bound server port.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Listener {
             limits,
             ..
         } = self;
-        let door = Arc::new(Door {
+        let shared = Arc::new(Shared {
             service,
             identity,
             limits,
@@ -104,10 +104,10 @@ impl Listener {
         loop {
             tokio::select! {
                 () = &mut shutdown => break,
-                Some(ended) = serving.join_next() => pass_panic_on(ended).unwrap_or_default(),
+                Some(ended) = serving.join_next() => propagate_panic(ended).unwrap_or_default(),
                 (stream, from) = accept(&*socket, &mut refused) => {
                     if serving.len() < limits.connections {
-                        serving.spawn(Arc::clone(&door).serve(stream, from));
+                        serving.spawn(Arc::clone(&shared).serve(stream, from));
                     } else {
                         tracing::debug!(addr = %from, "connection refused: limit reached");
                     }
@@ -115,10 +115,10 @@ impl Listener {
             }
         }
         drop(socket);
-        door.stop.cancel();
+        shared.stop.cancel();
         let drained = timeout(limits.drain, async {
             while let Some(ended) = serving.join_next().await {
-                pass_panic_on(ended).unwrap_or_default();
+                propagate_panic(ended).unwrap_or_default();
             }
         });
         if drained.await.is_err() {
@@ -140,7 +140,7 @@ async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, 
                 if let Some(count) = refused.tell() {
                     tracing::warn!(%error, count, "failed to accept an agent's connection");
                 }
-                tokio::time::sleep(ACCEPT_REST).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -148,7 +148,7 @@ async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, 
 
 /// State shared by all connections of a listener.
 #[derive(Debug)]
-pub(super) struct Door<S> {
+pub(super) struct Shared<S> {
     /// Handles requests.
     pub(super) service: Arc<S>,
     /// This agent's identity.
@@ -161,14 +161,14 @@ pub(super) struct Door<S> {
     pub(super) stop: CancellationToken,
 }
 
-impl<S: Service> Door<S> {
+impl<S: Service> Shared<S> {
     /// Performs the handshake and serves the connection until it ends.
     async fn serve(self: Arc<Self>, stream: Stream, from: SocketAddr) {
-        let greeted = tokio::select! {
-            greeted = timeout(self.limits.hello, self.greet(stream, from)) => greeted,
+        let handshake = tokio::select! {
+            handshake = timeout(self.limits.hello, self.handshake(stream, from)) => handshake,
             () = self.stop.cancelled() => return,
         };
-        match greeted.unwrap_or(Err(HelloError::Slow)) {
+        match handshake.unwrap_or(Err(HelloError::Slow)) {
             Ok(Some((accepted, remote))) => {
                 let Accepted {
                     stream,
@@ -192,7 +192,7 @@ impl<S: Service> Door<S> {
 
     /// Reads the peer's hello and sends ours. Responds even on a cluster conflict or version
     /// mismatch, so that the peer can report the cause. Returns `None` on a cluster conflict.
-    async fn greet(
+    async fn handshake(
         &self,
         stream: Stream,
         addr: SocketAddr,
@@ -222,7 +222,7 @@ impl<S: Service> Door<S> {
         let first = hello::first(&mut stream).await?;
         if first == TLS_FIRST_BYTE {
             if !tls.takes_tls() {
-                hello::send_bare(&mut stream).await?;
+                hello::send_prelude(&mut stream).await?;
                 tls::linger(&mut stream).await;
                 return Err(HelloError::Tls(Fault::CallsWithTls));
             }
@@ -243,7 +243,7 @@ impl<S: Service> Door<S> {
 }
 
 /// A task's result, or `None` if it was aborted. Propagates its panic.
-pub(super) fn pass_panic_on<T>(ended: Result<T, JoinError>) -> Option<T> {
+pub(super) fn propagate_panic<T>(ended: Result<T, JoinError>) -> Option<T> {
     match ended.map_err(JoinError::try_into_panic) {
         Ok(given) => Some(given),
         Err(Ok(panic)) => std::panic::resume_unwind(panic),

@@ -32,18 +32,18 @@ pub(super) struct Outgoing {
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
     requests: mpsc::Sender<Outgoing>,
-    heard: Arc<AtomicU64>,
+    frames_received: Arc<AtomicU64>,
 }
 
 impl Connection {
     /// Spawns the connection's task, which connects in the background.
     pub(super) fn open(dialler: Dialler) -> Self {
         let (sender, requests) = mpsc::channel(dialler.limits.queued);
-        let heard = Arc::clone(&dialler.heard);
+        let frames_received = Arc::clone(&dialler.frames_received);
         tokio::spawn(dialler.run(requests));
         Self {
             requests: sender,
-            heard,
+            frames_received,
         }
     }
 
@@ -58,8 +58,8 @@ impl Connection {
     }
 
     /// The number of frames received from the peer so far.
-    pub(super) fn heard(&self) -> u64 {
-        self.heard.load(Ordering::Relaxed)
+    pub(super) fn frames_received(&self) -> u64 {
+        self.frames_received.load(Ordering::Relaxed)
     }
 
     /// Queues a request; waits while the queue is full. False if the connection is closed.
@@ -79,7 +79,7 @@ pub(super) struct Dialler {
     /// The size, count and time limits.
     pub(super) limits: Limits,
     /// The number of frames received from the peer.
-    pub(super) heard: Arc<AtomicU64>,
+    pub(super) frames_received: Arc<AtomicU64>,
 }
 
 impl Dialler {
@@ -113,13 +113,13 @@ impl Dialler {
             .await
             .unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
             .map_err(unreachable)?;
-        let greeted = timeout(self.limits.hello, self.greet(stream))
+        let handshake = timeout(self.limits.hello, self.handshake(stream))
             .await
             .unwrap_or(Err(HelloError::Slow));
-        if let Err(HelloError::Tls(fault)) = &greeted {
+        if let Err(HelloError::Tls(fault)) = &handshake {
             self.identity.tls().note(addr, false, fault);
         }
-        let (stream, party) = greeted.map_err(|source| RpcError::Hello { addr, source })?;
+        let (stream, party) = handshake.map_err(|source| RpcError::Hello { addr, source })?;
         let remote = Remote { party, addr };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
         admitted.map_err(|conflict| RpcError::ClusterConflict {
@@ -130,7 +130,7 @@ impl Dialler {
     }
 
     /// Starts TLS, if configured, and exchanges hellos.
-    async fn greet(&self, stream: Stream) -> Result<(Stream, Party), HelloError> {
+    async fn handshake(&self, stream: Stream) -> Result<(Stream, Party), HelloError> {
         let encrypted = self.identity.tls().dial(stream).await;
         let mut stream = encrypted.map_err(HelloError::Tls)?;
         hello::send(&mut stream, &self.identity).await?;

@@ -33,7 +33,7 @@ pub(super) struct Outbox {
     /// The total length of `chunks`, in bytes.
     bytes: usize,
     /// When bytes were last written, or added to an empty outbox.
-    moved: Option<Instant>,
+    last_progress: Option<Instant>,
     /// Whether written bytes may still be buffered in a TLS stream.
     is_unflushed: bool,
     /// Buffer for the next headers.
@@ -44,7 +44,7 @@ impl Outbox {
     /// Appends a frame to the queue.
     pub(super) fn push(&mut self, frame: Frame) {
         if self.bytes == 0 {
-            self.moved = Some(Instant::now());
+            self.last_progress = Some(Instant::now());
         }
         if self.heads.capacity() < HEAD_BYTES {
             self.heads.reserve(HEAD_BYTES * HEADS);
@@ -80,7 +80,7 @@ impl Outbox {
         to: &mut (impl AsyncWrite + Unpin),
         stall: Duration,
     ) -> io::Result<()> {
-        let since = self.moved.unwrap_or_else(Instant::now);
+        let since = self.last_progress.unwrap_or_else(Instant::now);
         let progress = timeout_at(since + stall, self.step(to)).await;
         progress.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
     }
@@ -90,7 +90,7 @@ impl Outbox {
             if to.write_buf(self).await? == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
-            self.moved = Some(Instant::now());
+            self.last_progress = Some(Instant::now());
             self.is_unflushed = true;
         }
         if self.bytes == 0 {

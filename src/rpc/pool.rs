@@ -81,7 +81,7 @@ impl Pool {
                 max_bytes,
             });
         }
-        let until = Until {
+        let until = Deadline {
             at: Instant::now() + deadline,
             deadline,
         };
@@ -100,10 +100,10 @@ impl Pool {
         &self,
         addr: SocketAddr,
         payload: Bytes,
-        until: Until,
+        until: Deadline,
     ) -> Result<Bytes, RpcError> {
         let connection = self.connection(addr);
-        let heard = connection.heard();
+        let frames_received = connection.frames_received();
         let claimed = Arc::new(AtomicBool::new(false));
         let (reply, answer) = oneshot::channel();
         let request = Outgoing {
@@ -134,7 +134,7 @@ impl Pool {
                 source: Arc::new(io::ErrorKind::NotConnected.into()),
             });
         }
-        if outcome == Outcome::Unknown && connection.heard() == heard {
+        if outcome == Outcome::Unknown && connection.frames_received() == frames_received {
             self.retire(addr, &connection);
         }
         Err(RpcError::Deadline {
@@ -158,7 +158,7 @@ impl Pool {
             host: Arc::clone(&self.shared.host),
             identity: self.shared.identity.clone(),
             limits: self.shared.limits,
-            heard: Arc::default(),
+            frames_received: Arc::default(),
         });
         connections.insert(addr, connection.clone());
         connection
@@ -189,7 +189,7 @@ impl Shared {
 
 /// A request's deadline, with the original timeout for error messages.
 #[derive(Debug, Clone, Copy)]
-struct Until {
+struct Deadline {
     at: Instant,
     deadline: Duration,
 }

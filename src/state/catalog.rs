@@ -169,7 +169,7 @@ impl Catalog {
         self.instances
             .remove(&(name.clone(), at.0.clone(), at.1.clone()));
         changes.note(Topic::Service(name.clone()));
-        if self.places(name.as_str()).next().is_some() {
+        if self.instance_keys(name.as_str()).next().is_some() {
             self.by_service.set(index, name);
         } else {
             self.by_service.forget(index, name);
@@ -291,7 +291,10 @@ impl Catalog {
     }
 
     /// The node and id of each instance of a service, sorted. `name` must be in lower case.
-    pub(super) fn places<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a Key, &'a Key)> {
+    pub(super) fn instance_keys<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = (&'a Key, &'a Key)> {
         let from = (Key::from(name), Key::from(""), Key::from(""));
         let rows = self
             .instances
@@ -302,7 +305,7 @@ impl Catalog {
     }
 
     /// The lower-case service name, node and id of every service instance, sorted.
-    pub(super) fn all_places(&self) -> impl Iterator<Item = (&Key, &Key, &Key)> {
+    pub(super) fn all_instance_keys(&self) -> impl Iterator<Item = (&Key, &Key, &Key)> {
         self.instances
             .keys()
             .map(|(service, node, id)| (service, node, id))

@@ -56,7 +56,7 @@ impl Kv {
         }
         self.rows.0.remove(key.as_bytes());
         self.index = index;
-        self.tombstones.bury_key(index, key);
+        self.tombstones.record_key(index, key);
         self.tombstones.prune(TOMBSTONES_MAX);
         Applied::Done
     }
@@ -71,7 +71,7 @@ impl Kv {
             self.rows.0.remove(key.as_str().as_bytes());
         }
         self.index = index;
-        self.tombstones.bury_tree(index, prefix);
+        self.tombstones.record_tree(index, prefix);
         self.tombstones.prune(TOMBSTONES_MAX);
         keys
     }

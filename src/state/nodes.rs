@@ -25,17 +25,17 @@ impl Nodes {
     /// nothing, not even the index. A renamed node keeps its create index.
     pub(super) fn register(&mut self, index: u64, record: &NodeRecord) -> Applied {
         let name = record.name.as_str().to_ascii_lowercase();
-        let namesake = self.rows.get(name.as_str());
-        if namesake.is_some_and(|old| old.record == *record) {
+        let same_name = self.rows.get(name.as_str());
+        if same_name.is_some_and(|old| old.record == *record) {
             return Applied::Done;
         }
-        let known = match namesake {
-            Some(namesake) if namesake.record.id == record.id => None,
+        let known = match same_name {
+            Some(same_name) if same_name.record.id == record.id => None,
             _ => self.by_id(record.id),
         };
         let create_index = known
             .map(|(_, entry)| entry)
-            .or(namesake)
+            .or(same_name)
             .map_or(index, |old| old.create_index);
         if let Some(renamed) = known.map(|(name, _)| name.clone()) {
             self.rows.remove(renamed.as_str());

@@ -71,15 +71,15 @@ impl State {
     /// The instances of `service`, or of all services if it is `None`.
     pub(super) fn instances(&self, service: Option<&str>) -> Vec<Instance> {
         let service = service.map(lower);
-        let places: Vec<(&Key, &Key)> = if let Some(name) = &service {
-            self.tables.catalog.places(name.as_str()).collect()
+        let instance_keys: Vec<(&Key, &Key)> = if let Some(name) = &service {
+            self.tables.catalog.instance_keys(name.as_str()).collect()
         } else {
-            let all = self.tables.catalog.all_places();
+            let all = self.tables.catalog.all_instance_keys();
             all.map(|(_, node, id)| (node, id)).collect()
         };
         let mut nodes: BTreeMap<&Key, NodeWithChecks> = BTreeMap::new();
-        let mut instances = Vec::with_capacity(places.len());
-        for (node, id) in places {
+        let mut instances = Vec::with_capacity(instance_keys.len());
+        for (node, id) in instance_keys {
             let catalog = &self.tables.catalog;
             let Some(service) = catalog.service(node, id.as_str()) else {
                 continue;
@@ -167,8 +167,8 @@ impl State {
             ChecksOf::Node(node) => catalog.checks(Some(&self.node_key(node))),
             ChecksOf::Service(name) => {
                 let name = lower(name);
-                let places = catalog.places(name.as_str());
-                places
+                let instance_keys = catalog.instance_keys(name.as_str());
+                instance_keys
                     .flat_map(|(node, id)| catalog.checks_of(node, id.as_str()))
                     .collect()
             }
@@ -196,7 +196,12 @@ impl State {
     /// Counts keys, nodes, service instances and services, labelled with Consul's metric names.
     /// Takes time linear in the number of service instances.
     pub(crate) fn counts(&self) -> [(&'static str, usize); 4] {
-        let mut names: Vec<_> = self.tables.catalog.all_places().map(|it| it.0).collect();
+        let mut names: Vec<_> = self
+            .tables
+            .catalog
+            .all_instance_keys()
+            .map(|it| it.0)
+            .collect();
         let instances = names.len();
         names.dedup();
         [

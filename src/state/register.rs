@@ -67,18 +67,18 @@ impl State {
         changes: &mut Changes,
     ) -> Result<(), String> {
         let name = lower(info.name.as_str());
-        let namesake = self.nodes.get(name.as_str());
+        let same_name = self.nodes.get(name.as_str());
         let own_id = info.id.unwrap_or_default();
-        if let Some(namesake) = &namesake
-            && info.id.is_some_and(|id| id != namesake.record.id)
-            && namesake.record.id != NodeId::default()
+        if let Some(same_name) = &same_name
+            && info.id.is_some_and(|id| id != same_name.record.id)
+            && same_name.record.id != NodeId::default()
             && self.is_healthy(&name)
         {
-            let (id, old) = (namesake.record.id, &namesake.record.name);
+            let (id, old) = (same_name.record.id, &same_name.record.name);
             return Err(format!(
                 "Error while renaming Node ID: \"{own_id}\": Node name {} is reserved by node {id} \
                  with name {old} ({})",
-                info.name, namesake.record.address
+                info.name, same_name.record.address
             ));
         }
         if let Some(id) = info.id
@@ -86,7 +86,7 @@ impl State {
         {
             self.clear_node(index, &old, changes);
         }
-        let kept = namesake.map_or(own_id, |old| old.record.id);
+        let kept = same_name.map_or(own_id, |old| old.record.id);
         let ip = info.address.parse();
         let record = NodeRecord {
             id: info.id.unwrap_or(kept),

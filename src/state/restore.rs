@@ -140,7 +140,7 @@ impl State {
             }
             (RestoreStep::Commit, Some(upload)) => match Self::import(&upload.chunks.concat()) {
                 Ok(imported) => {
-                    *self = imported.succeeding(self, index);
+                    *self = imported.prepare_to_replace(self, index);
                     changes.is_restored = true;
                 }
                 Err(error) => return Applied::Refused(error.to_string()),
@@ -150,7 +150,7 @@ impl State {
     }
 
     /// Prepares this imported state to replace `old` at index `at`.
-    fn succeeding(mut self, old: &Self, at: u64) -> Self {
+    fn prepare_to_replace(mut self, old: &Self, at: u64) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
         for key in self.kv.keys("", None) {
             let query = Query::Key { key: key.clone() };

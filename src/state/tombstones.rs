@@ -26,14 +26,14 @@ pub(super) struct Tombstones {
 
 impl Tombstones {
     /// Records that a key was deleted.
-    pub(super) fn bury_key(&mut self, index: u64, key: &str) {
+    pub(super) fn record_key(&mut self, index: u64, key: &str) {
         self.by_key.insert(Key::from(key), index);
     }
 
     /// Records that a whole prefix was deleted, replacing the tombstones under it. After deleting
     /// `a/`, for example, `a/b/` has neither keys nor tombstones, so a query for it reports the
     /// whole table's index, as in Consul.
-    pub(super) fn bury_tree(&mut self, index: u64, prefix: &str) {
+    pub(super) fn record_tree(&mut self, index: u64, prefix: &str) {
         let below: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         for key in below {
             self.by_key.remove(key.as_str());
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn a_delete_shows_below_every_prefix_of_its_key_and_nowhere_else() {
         let mut tombstones = Tombstones::default();
-        tombstones.bury_key(7, "a/b");
+        tombstones.record_key(7, "a/b");
         for (prefix, index) in [
             ("", 7),
             ("a", 7),
@@ -97,8 +97,8 @@ mod tests {
     #[test]
     fn a_deleted_tree_stands_for_the_tombstones_below_it() {
         let mut tombstones = Tombstones::default();
-        tombstones.bury_key(5, "a/b/x");
-        tombstones.bury_tree(7, "a/");
+        tombstones.record_key(5, "a/b/x");
+        tombstones.record_tree(7, "a/");
         for (prefix, index) in [("", 7), ("a", 7), ("a/", 7), ("a/b/", 0), ("b", 0)] {
             assert_eq!(tombstones.index_of_prefix(prefix), index, "{prefix}");
         }
@@ -108,11 +108,11 @@ mod tests {
     fn pruning_forgets_the_older_half_and_remembers_how_far() {
         let mut tombstones = Tombstones::default();
         for (index, key) in [(1, "d"), (2, "c"), (3, "b"), (4, "a")] {
-            tombstones.bury_key(index, key);
+            tombstones.record_key(index, key);
         }
         tombstones.prune(4);
         assert_eq!((tombstones.by_key.len(), tombstones.forgotten()), (4, 0));
-        tombstones.bury_key(5, "e");
+        tombstones.record_key(5, "e");
         tombstones.prune(4);
         assert_eq!((tombstones.by_key.len(), tombstones.forgotten()), (2, 3));
         assert_eq!(tombstones.index_of_prefix("a"), 4);

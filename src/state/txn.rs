@@ -199,17 +199,17 @@ impl State {
             }
             KvVerb::Cas => {
                 let applied = self.set_key(index, (key, content), Some(*cas), changes);
-                held(&applied, || stale("set"))?;
+                require_applied(&applied, || stale("set"))?;
             }
             KvVerb::Lock => {
                 let applied = self.lock_key(index, (key, content), session?, changes);
-                held(&applied, || {
+                require_applied(&applied, || {
                     format!("failed to lock key {key:?}, lock is already held")
                 })?;
             }
             KvVerb::Unlock => {
                 let applied = self.unlock_key(index, (key, content), session?, changes);
-                held(&applied, || {
+                require_applied(&applied, || {
                     format!(
                         "failed to unlock key {key:?}, lock isn't held, or is held by another session"
                     )
@@ -221,7 +221,7 @@ impl State {
             }
             KvVerb::DeleteCas => {
                 let applied = self.delete_key(index, key, Some(*cas), changes);
-                held(&applied, || stale("delete"))?;
+                require_applied(&applied, || stale("delete"))?;
                 return Ok(Vec::new());
             }
             KvVerb::DeleteTree => {
@@ -425,7 +425,7 @@ impl State {
 }
 
 /// Converts a write's result to a `Result`. `mismatch` supplies the message for a failed condition.
-fn held(applied: &Applied, mismatch: impl FnOnce() -> String) -> Result<(), String> {
+fn require_applied(applied: &Applied, mismatch: impl FnOnce() -> String) -> Result<(), String> {
     match applied {
         Applied::Mismatch => Err(mismatch()),
         Applied::Refused(text) => Err(text.clone()),

@@ -15,11 +15,11 @@ use std::path::Path;
 
 use super::error::LogError;
 use super::files::{self, Contents, LogFile};
-use super::mark::{Mark, Point};
+use super::mark::{Mark, Position};
 use crate::types::RaftId;
 
 /// The temporary file used to rewrite the last file.
-const ANEW: &str = "tail.tmp";
+const TEMP_FILE: &str = "tail.tmp";
 
 /// The last log file, with its raw bytes and a summary of its records.
 type Tail = (LogFile, Vec<u8>, Contents);
@@ -27,13 +27,13 @@ type Tail = (LogFile, Vec<u8>, Contents);
 /// The result of inspecting the log directory.
 struct Examined {
     /// The position up to which the log was synced, if the [`Mark`] file is readable.
-    mark: Option<Point>,
+    mark: Option<Position>,
     /// The last file that contains a complete record.
     tail: Option<Tail>,
     /// Later files that contain no complete record.
-    begun: Vec<LogFile>,
+    incomplete: Vec<LogFile>,
     /// The end of the last complete record.
-    end: Point,
+    end: Position,
 }
 
 /// Validates a log without modifying it. The log must not be open.
@@ -49,7 +49,7 @@ pub(super) fn check(dir: &Path) -> Result<(), LogError> {
 ///
 /// # Errors
 /// See [`LogError`]. After any error but `Open`, the files are unchanged.
-pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Point, LogError> {
+pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Position, LogError> {
     let open = |source| LogError::Open {
         path: dir.to_owned(),
         source,
@@ -57,18 +57,18 @@ pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Point, LogError> {
     let Examined {
         mark,
         tail,
-        begun,
+        incomplete,
         end,
     } = examine(dir, Some(own))?;
-    for file in &begun {
-        drop_begun(dir, file).map_err(open)?;
+    for file in &incomplete {
+        remove_incomplete(dir, file).map_err(open)?;
     }
     if let Some((file, bytes, contents)) = &tail
         && mark.is_none_or(|mark| mark.bytes < file.end())
     {
         let kept = bytes.get(..contents.end).unwrap_or(bytes);
-        write_anew(dir, file, kept).map_err(open)?;
-        report_cut(file, contents);
+        rewrite(dir, file, kept).map_err(open)?;
+        report_truncation(file, contents);
     }
     Ok(end)
 }
@@ -80,7 +80,7 @@ fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
     };
     let mark = Mark::read(dir).map_err(open)?;
     let mut whole = files::list(dir).map_err(open)?;
-    let mut begun = Vec::new();
+    let mut incomplete = Vec::new();
     let mut tail = None;
     while let Some(file) = whole.pop() {
         let bytes = fs::read(&file.path).map_err(open)?;
@@ -90,7 +90,7 @@ fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
             break;
         }
         // This file has no complete record, so the log ends in an earlier file.
-        begun.push(file);
+        incomplete.push(file);
     }
     if let Some((file, _, contents)) = &tail {
         check_chain(dir, &whole, file, own)?;
@@ -98,7 +98,7 @@ fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
     }
     let end = tail
         .as_ref()
-        .map_or_else(Point::default, |(file, _, contents)| Point {
+        .map_or_else(Position::default, |(file, _, contents)| Position {
             bytes: file.begin.saturating_add(offset(contents.end)),
             last: contents.last,
         });
@@ -108,7 +108,7 @@ fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
     Ok(Examined {
         mark,
         tail,
-        begun,
+        incomplete,
         end,
     })
 }
@@ -117,7 +117,7 @@ fn offset(len: usize) -> u64 {
     u64::try_from(len).unwrap_or(u64::MAX)
 }
 
-fn shortened(dir: &Path, end: Point, mark: Point) -> LogError {
+fn shortened(dir: &Path, end: Position, mark: Position) -> LogError {
     LogError::Shortened {
         path: dir.to_owned(),
         mark: Mark::path(dir),
@@ -189,33 +189,33 @@ pub(super) fn find_damage(dir: &Path) -> Option<LogError> {
     })
 }
 
-fn drop_begun(dir: &Path, file: &LogFile) -> io::Result<()> {
+fn remove_incomplete(dir: &Path, file: &LogFile) -> io::Result<()> {
     fs::remove_file(&file.path)?;
     File::open(dir)?.sync_all()?;
-    log_cut(&file.path, 0, file.len, None);
+    log_truncation(&file.path, 0, file.len, None);
     Ok(())
 }
 
-fn report_cut(file: &LogFile, contents: &Contents) {
+fn report_truncation(file: &LogFile, contents: &Contents) {
     let start = offset(contents.end);
     if start < file.len {
         let last = contents.last.map(|last| last.index());
-        log_cut(&file.path, start, file.len, last);
+        log_truncation(&file.path, start, file.len, last);
     }
 }
 
-fn log_cut(file: &Path, start: u64, end: u64, index: Option<u64>) {
+fn log_truncation(file: &Path, start: u64, end: u64, index: Option<u64>) {
     tracing::warn!(file = %file.display(), start, end, index,
         "torn end of the raft log dropped; nothing in it was acknowledged");
 }
 
 /// Atomically replaces a file with `bytes`, a prefix of its contents. The new copy is durable when
 /// this returns, even if the original was only in the page cache.
-fn write_anew(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
-    let anew = dir.join(ANEW);
-    let mut new = File::create(&anew)?;
+fn rewrite(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(TEMP_FILE);
+    let mut new = File::create(&temporary)?;
     new.write_all(bytes)?;
     new.sync_all()?;
-    fs::rename(&anew, &file.path)?;
+    fs::rename(&temporary, &file.path)?;
     File::open(dir)?.sync_all()
 }

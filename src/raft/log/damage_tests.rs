@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::super::type_config::{LogId, Vote};
-use super::mark::{Mark, Point};
+use super::mark::{Mark, Position};
 use super::tests::{OWN, append, entry};
 use super::*;
 
@@ -66,7 +66,7 @@ async fn synced() -> (Files, Vec<u64>) {
     (files_in(dir.path()), ends)
 }
 
-fn with_mark(files: &Files, point: Point) -> Files {
+fn with_mark(files: &Files, point: Position) -> Files {
     let dir = put_down(files);
     drop(Mark::open(dir.path(), point).unwrap());
     files_in(dir.path())
@@ -122,7 +122,7 @@ async fn a_log_cut_anywhere_behind_its_mark_keeps_all_that_was_synced() {
     for (kept, synced) in ends.iter().enumerate() {
         let files = with_mark(
             &files,
-            Point {
+            Position {
                 bytes: *synced,
                 last: None,
             },
@@ -152,7 +152,7 @@ async fn what_was_not_known_to_be_synced_is_written_anew_before_it_is_read() {
         (
             with_mark(
                 &files,
-                Point {
+                Position {
                     bytes: ends[1],
                     last: None,
                 },

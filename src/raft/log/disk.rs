@@ -20,12 +20,12 @@ use raft_log::types::Segment;
 use raft_log::{Config, RaftLog, RaftWalTypes, chunked_wal};
 use tokio::sync::{oneshot, watch};
 
-use super::super::type_config::{Entry, LogId, TypeConfig, Vote, packed_len};
+use super::super::type_config::{Entry, LogId, TypeConfig, Vote, encoded_len};
 use super::check;
 use super::codec::{Owner, StoredLogId, StoredPayload, StoredVote};
-use super::mark::{Mark, Point};
-use super::writer::{LogTypes, Synced, Waiter, Writes};
-use super::{Ends, LogError, next_index};
+use super::mark::{Mark, Position};
+use super::writer::{LogTypes, Waiter, WriteCallback, Writes};
+use super::{LogBounds, LogError, next_index};
 use crate::types::RaftId;
 
 /// File size at which the log rolls over to a new file. This also limits memory use, because all
@@ -94,7 +94,7 @@ impl DiskLog {
             // record.
             None => self
                 .record(|log| log.save_user_data(Some(Owner(own))))
-                .and_then(|()| self.hand_over(false, Waiter::Nobody))
+                .and_then(|()| self.submit(false, Waiter::Nobody))
                 .map_err(|source| LogError::Open { path, source }),
         }
     }
@@ -115,19 +115,19 @@ impl DiskLog {
     }
 
     /// Submits the buffered records to the writer thread, which reports the result to `waiter`.
-    fn hand_over(&mut self, sync: bool, waiter: Waiter) -> io::Result<()> {
-        let point = sync.then(|| Point {
+    fn submit(&mut self, sync: bool, waiter: Waiter) -> io::Result<()> {
+        let point = sync.then(|| Position {
             bytes: self.end,
             last: self.log.log_state().last().map(|id| id.0),
         });
-        let synced = Synced::new(waiter, point, Arc::clone(&self.writes));
+        let synced = WriteCallback::new(waiter, point, Arc::clone(&self.writes));
         let handed = self.log.flush(sync, Some(synced));
         handed.map_err(|error| self.writes.failed(&error))
     }
 
-    pub(super) fn ends(&self) -> Ends {
+    pub(super) fn bounds(&self) -> LogBounds {
         let state = self.log.log_state();
-        Ends {
+        LogBounds {
             purged: state.purged().map(|id| id.0),
             last: state.last().map(|id| id.0),
         }
@@ -154,7 +154,7 @@ impl DiskLog {
         for read in self.log.read(start, end) {
             let (StoredLogId(log_id), StoredPayload(payload)) = read?;
             if bytes_max != usize::MAX {
-                bytes = bytes.saturating_add(packed_len(&payload));
+                bytes = bytes.saturating_add(encoded_len(&payload));
             }
             if bytes > bytes_max && !found.is_empty() {
                 break;
@@ -171,7 +171,7 @@ impl DiskLog {
     ) -> io::Result<oneshot::Receiver<io::Result<()>>> {
         let (synced, wait) = oneshot::channel();
         self.record(|log| log.save_vote(StoredVote(*vote)))?;
-        self.hand_over(true, Waiter::Change(synced))?;
+        self.submit(true, Waiter::Change(synced))?;
         Ok(wait)
     }
 
@@ -186,7 +186,7 @@ impl DiskLog {
             return Ok(());
         }
         self.record(|log| log.commit(committed))?;
-        self.hand_over(false, Waiter::Nobody)
+        self.submit(false, Waiter::Nobody)
     }
 
     pub(super) fn append(
@@ -198,7 +198,7 @@ impl DiskLog {
             .into_iter()
             .map(|entry| (StoredLogId(entry.log_id), StoredPayload(entry.payload)));
         self.record(|log| log.append(stored))?;
-        self.hand_over(true, Waiter::Entries(callback))
+        self.submit(true, Waiter::Entries(callback))
     }
 
     /// Removes the entries after `keep`, if there are any. The receiver is notified when that is on
@@ -211,7 +211,7 @@ impl DiskLog {
         if keep.map(StoredLogId).as_ref() < self.log.log_state().last() {
             self.record(|log| log.truncate(next_index(keep)))?;
         }
-        self.hand_over(true, Waiter::Change(synced))?;
+        self.submit(true, Waiter::Change(synced))?;
         Ok(wait)
     }
 
@@ -229,7 +229,7 @@ impl DiskLog {
     /// files only after syncing.
     pub(super) fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.record(|log| log.purge(StoredLogId(upto)))?;
-        self.hand_over(true, Waiter::Nobody)
+        self.submit(true, Waiter::Nobody)
     }
 }
 
@@ -237,7 +237,7 @@ impl Drop for DiskLog {
     /// Syncs pending writes and updates the mark, so that the next start need not rewrite the last
     /// file. A failure only means that the file is rewritten.
     fn drop(&mut self) {
-        if self.hand_over(true, Waiter::Nobody).is_ok() {
+        if self.submit(true, Waiter::Nobody).is_ok() {
             let _synced_or_not = self.log.wait_worker_idle();
         }
     }

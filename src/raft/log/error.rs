@@ -38,7 +38,10 @@ pub enum LogError {
         source: io::Error,
     },
     /// A file has a corrupt record, other than a torn write at the end of the log.
-    #[error("the raft log file {file} is damaged at byte {at}: {reason}; {}", ANEW)]
+    #[error(
+        "the raft log file {file} is damaged at byte {at}: {reason}; {}",
+        WIPE_ADVICE
+    )]
     Damaged {
         /// The file.
         file: PathBuf,
@@ -50,7 +53,7 @@ pub enum LogError {
     /// Part of the log is missing.
     #[error(
         "the raft log in {path} has a hole: {hole}; bring the missing file back, or {}",
-        ANEW
+        WIPE_ADVICE
     )]
     Hole {
         /// The directory.
@@ -67,7 +70,7 @@ pub enum LogError {
          remove {} to continue without that data",
         index(*last),
         index(*synced_last),
-        ANEW,
+        WIPE_ADVICE,
         mark.display()
     )]
     Shortened {
@@ -87,7 +90,7 @@ pub enum LogError {
     /// Snapshots exist but the log is missing, so this server's vote is lost too.
     #[error(
         "snapshots exist, but the raft log in {path} is gone; bring it back, or {}",
-        ANEW
+        WIPE_ADVICE
     )]
     Gone {
         /// The directory of the log.
@@ -96,8 +99,8 @@ pub enum LogError {
 }
 
 /// The remedy when a server has lost data that other servers still have.
-const ANEW: &str = "empty the whole data directory, and the server comes back as a new one and \
-    gets its state from the others";
+const WIPE_ADVICE: &str = "empty the whole data directory, and the server comes back as a new \
+    one and gets its state from the others";
 
 fn index(index: Option<u64>) -> String {
     index.map_or_else(String::new, |index| format!(" (index {index})"))

@@ -89,14 +89,14 @@ impl Damage {
         LogError::Damaged {
             file: path.to_owned(),
             at: u64::try_from(self.at).unwrap_or(u64::MAX),
-            reason: in_words(&self.error),
+            reason: describe(&self.error),
         }
     }
 }
 
 /// Describes a bad record for an operator. The library's own messages list function names and
 /// checksums, which do not help.
-fn in_words(error: &io::Error) -> &'static str {
+fn describe(error: &io::Error) -> &'static str {
     if error.to_string().contains("checksum") {
         "the checksum of the record does not match"
     } else if error.kind() == io::ErrorKind::UnexpectedEof {

@@ -23,7 +23,7 @@ const MODE: u32 = 0o600;
 
 /// A position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Point {
+pub(super) struct Position {
     /// Byte offset from the start of the log, counting purged data.
     pub(super) bytes: u64,
     /// The last entry at this position.
@@ -44,7 +44,7 @@ impl Mark {
     }
 
     /// Reads the synced position. Returns `None` if the file is missing or invalid.
-    pub(super) fn read(dir: &Path) -> io::Result<Option<Point>> {
+    pub(super) fn read(dir: &Path) -> io::Result<Option<Position>> {
         let path = Self::path(dir);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
@@ -59,7 +59,7 @@ impl Mark {
     }
 
     /// Opens or creates the sync mark file, writes `point` to it and syncs it.
-    pub(super) fn open(dir: &Path, point: Point) -> io::Result<Self> {
+    pub(super) fn open(dir: &Path, point: Position) -> io::Result<Self> {
         let path = Self::path(dir);
         let file = OpenOptions::new()
             .write(true)
@@ -78,7 +78,7 @@ impl Mark {
     /// Records `point` as the synced position, without an fsync. Fails if the file has been
     /// unlinked, which means that the log was deleted while the server was running. Further writes
     /// would be lost when the process exits.
-    pub(super) fn set(&self, point: Point) -> io::Result<()> {
+    pub(super) fn set(&self, point: Position) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(
                 "{} was removed while the server was running",
@@ -90,7 +90,7 @@ impl Mark {
     }
 }
 
-fn encode(point: Point) -> [u8; LEN] {
+fn encode(point: Position) -> [u8; LEN] {
     let (term, next) = point.last.map_or((0, 0), |last| {
         let next = last.index().saturating_add(1);
         (last.committed_leader_id().term, next)
@@ -103,7 +103,7 @@ fn encode(point: Point) -> [u8; LEN] {
     bytes
 }
 
-fn decode(bytes: &[u8]) -> Option<Point> {
+fn decode(bytes: &[u8]) -> Option<Position> {
     let numbers: Vec<u64> = bytes
         .chunks_exact(8)
         .filter_map(|chunk| Some(u64::from_be_bytes(chunk.try_into().ok()?)))
@@ -112,7 +112,7 @@ fn decode(bytes: &[u8]) -> Option<Point> {
         return None;
     };
     let is_whole = bytes == !not_bytes && term == !not_term && next == !not_next;
-    is_whole.then(|| Point {
+    is_whole.then(|| Position {
         bytes,
         last: next
             .checked_sub(1)
@@ -124,8 +124,8 @@ fn decode(bytes: &[u8]) -> Option<Point> {
 mod tests {
     use super::*;
 
-    fn point() -> Point {
-        Point {
+    fn point() -> Position {
+        Position {
             bytes: 0x1234_5678,
             last: Some(LogId::new_term_index(3, 77)),
         }
@@ -135,7 +135,10 @@ mod tests {
     fn a_mark_reads_back_and_no_flipped_bit_or_other_length_is_one() {
         let bytes = encode(point());
         assert_eq!(decode(&bytes), Some(point()));
-        assert_eq!(decode(&encode(Point::default())), Some(Point::default()));
+        assert_eq!(
+            decode(&encode(Position::default())),
+            Some(Position::default())
+        );
         for bit in 0..LEN * 8 {
             let mut damaged = bytes;
             damaged[bit / 8] ^= 1 << (bit % 8);
@@ -149,7 +152,7 @@ mod tests {
     #[test]
     fn a_mark_that_was_removed_takes_nothing_more() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = Mark::open(dir.path(), Point::default()).unwrap();
+        let mark = Mark::open(dir.path(), Position::default()).unwrap();
         mark.set(point()).unwrap();
         assert_eq!(Mark::read(dir.path()).unwrap(), Some(point()));
         fs::remove_file(Mark::path(dir.path())).unwrap();
@@ -161,7 +164,7 @@ mod tests {
     #[test]
     fn the_bytes_of_the_mark_are_pinned() {
         crate::formats::pin_as("log-mark", |(bytes, last)| {
-            encode(Point { bytes, last }).to_vec()
+            encode(Position { bytes, last }).to_vec()
         });
     }
 }

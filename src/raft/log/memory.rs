@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::super::type_config::{Entry, LogId, Vote, packed_len};
-use super::{Ends, next_index};
+use super::super::type_config::{Entry, LogId, Vote, encoded_len};
+use super::{LogBounds, next_index};
 
 /// Holds the same data as the on-disk log: entries, vote, and purge and commit positions.
 #[derive(Debug, Default)]
@@ -15,9 +15,9 @@ pub(super) struct MemoryLog {
 }
 
 impl MemoryLog {
-    pub(super) fn ends(&self) -> Ends {
+    pub(super) fn bounds(&self) -> LogBounds {
         let last = self.entries.values().next_back().map(|entry| entry.log_id);
-        Ends {
+        LogBounds {
             purged: self.purged,
             last: last.or(self.purged),
         }
@@ -38,7 +38,7 @@ impl MemoryLog {
             return found;
         }
         for entry in self.entries.range(start..end).map(|(_, entry)| entry) {
-            bytes = bytes.saturating_add(packed_len(&entry.payload));
+            bytes = bytes.saturating_add(encoded_len(&entry.payload));
             if bytes > bytes_max && !found.is_empty() {
                 break;
             }

@@ -75,7 +75,7 @@ enum Kind {
 
 /// Where a log begins and ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Ends {
+pub(super) struct LogBounds {
     /// The last entry that was purged.
     pub(super) purged: Option<LogId>,
     /// The last entry or, if the log is empty, the last purged entry.
@@ -131,11 +131,11 @@ impl LogStore {
     }
 
     /// Where the log begins and ends.
-    pub(super) fn ends(&self) -> io::Result<Ends> {
+    pub(super) fn bounds(&self) -> io::Result<LogBounds> {
         Ok(match &*self.lock()? {
-            Kind::Disk(log) => log.ends(),
-            Kind::Journal(log) => log.memory().ends(),
-            Kind::Memory(log) => log.ends(),
+            Kind::Disk(log) => log.bounds(),
+            Kind::Journal(log) => log.memory().bounds(),
+            Kind::Memory(log) => log.bounds(),
         })
     }
 
@@ -218,10 +218,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let ends = self.ends()?;
+        let bounds = self.bounds()?;
         Ok(LogState {
-            last_purged_log_id: ends.purged,
-            last_log_id: ends.last,
+            last_purged_log_id: bounds.purged,
+            last_log_id: bounds.last,
         })
     }
 

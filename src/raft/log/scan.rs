@@ -17,7 +17,7 @@ use super::{LogError, check, next_index};
 use crate::types::RaftId;
 
 /// A record's location: the offset of its file in the log, and its number within that file.
-type Place = (u64, u64);
+type Location = (u64, u64);
 
 /// The metadata of an on-disk log, and the location of each entry.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub(in crate::raft) struct Scan {
     /// Whether the log ends in a partly written record. That record was never acknowledged, and is
     /// dropped at the next start.
     pub(in crate::raft) is_torn: bool,
-    entries: BTreeMap<u64, (LogId, Place)>,
+    entries: BTreeMap<u64, (LogId, Location)>,
 }
 
 impl Scan {
@@ -56,12 +56,12 @@ impl Scan {
             Ok(())
         })?;
         scan.is_torn = torn.is_some();
-        scan.check_whole(dir)?;
+        scan.check_contiguous(dir)?;
         Ok(scan)
     }
 
     /// Checks that the entries are contiguous. No other check detects a missing first file.
-    fn check_whole(&self, dir: &Path) -> Result<(), LogError> {
+    fn check_contiguous(&self, dir: &Path) -> Result<(), LogError> {
         let wanted = next_index(self.purged)..;
         match wanted
             .zip(self.entries.keys())
@@ -85,22 +85,22 @@ impl Scan {
     ///
     /// # Errors
     /// `Open`, `Damaged`.
-    pub(in crate::raft) fn each_behind(
+    pub(in crate::raft) fn for_each_after(
         &self,
         dir: &Path,
-        behind: Option<LogId>,
+        after: Option<LogId>,
         mut visit: impl FnMut(Entry),
     ) -> Result<(), LogError> {
-        let standing: BTreeMap<Place, LogId> = self
+        let live: BTreeMap<Location, LogId> = self
             .entries
-            .range(next_index(behind)..)
-            .map(|(_, (id, place))| (*place, *id))
+            .range(next_index(after)..)
+            .map(|(_, (id, location))| (*location, *id))
             .collect();
-        if standing.is_empty() {
+        if live.is_empty() {
             return Ok(());
         }
         walk(dir, |file, number, read| {
-            if let Some(log_id) = standing.get(&(file.begin, number)).copied()
+            if let Some(log_id) = live.get(&(file.begin, number)).copied()
                 && let WALRecord::Action(RaftLogAction::Append(_, StoredPayload(payload))) =
                     read.map_err(|damage| damage.in_file(&file.path))?
             {
@@ -110,11 +110,11 @@ impl Scan {
         })
     }
 
-    fn take(&mut self, place: Place, record: Record) {
+    fn take(&mut self, location: Location, record: Record) {
         match record {
             WALRecord::Action(RaftLogAction::SaveVote(StoredVote(vote))) => self.vote = Some(vote),
             WALRecord::Action(RaftLogAction::Append(StoredLogId(id), _)) => {
-                self.entries.insert(id.index(), (id, place));
+                self.entries.insert(id.index(), (id, location));
             }
             WALRecord::Action(RaftLogAction::Commit(StoredLogId(id))) => self.committed = Some(id),
             WALRecord::Action(RaftLogAction::TruncateAfter(keep)) => {

@@ -113,9 +113,9 @@ async fn what_was_synced_is_there_after_reopening() {
 
     let (mut log, _closed) = reopen(log, closed, dir.path()).await;
     assert_eq!(log.read_vote().await.unwrap(), Some(vote));
-    let ends = log.ends().unwrap();
-    assert_eq!(ends.purged, Some(LogId::new_term_index(3, 1)));
-    assert_eq!(ends.last, Some(LogId::new_term_index(3, 7)));
+    let bounds = log.bounds().unwrap();
+    assert_eq!(bounds.purged, Some(LogId::new_term_index(3, 1)));
+    assert_eq!(bounds.last, Some(LogId::new_term_index(3, 7)));
     assert_eq!(
         log.read_committed().await.unwrap(),
         Some(LogId::new_term_index(3, 6))
@@ -213,7 +213,7 @@ async fn a_log_cut_anywhere_in_its_last_entry_opens_without_it() {
         // No mark: as if the entry had not been synced.
         let (mut log, _closed) = LogStore::open(Some(copy.path()), OWN).unwrap();
         assert_eq!(
-            log.ends().unwrap().last,
+            log.bounds().unwrap().last,
             Some(LogId::new_term_index(1, 0)),
             "cut at {end}"
         );

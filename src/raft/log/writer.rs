@@ -12,10 +12,10 @@ use openraft::storage::IOFlushed;
 use raft_log::{Callback, Types};
 use tokio::sync::{oneshot, watch};
 
-use super::super::type_config::{TypeConfig, packed_len};
+use super::super::type_config::{TypeConfig, encoded_len};
 use super::codec::{Owner, StoredLogId, StoredPayload, StoredVote};
 use super::files;
-use super::mark::{Mark, Point};
+use super::mark::{Mark, Position};
 use crate::types::remedy;
 
 /// The type parameters for the `raft-log` crate.
@@ -26,7 +26,7 @@ impl Types for LogTypes {
     type LogId = StoredLogId;
     type LogPayload = StoredPayload;
     type Vote = StoredVote;
-    type Callback = Synced;
+    type Callback = WriteCallback;
     type UserData = Owner;
 
     fn log_index(log_id: &StoredLogId) -> u64 {
@@ -34,7 +34,7 @@ impl Types for LogTypes {
     }
 
     fn payload_size(payload: &StoredPayload) -> u64 {
-        u64::try_from(packed_len(&payload.0)).unwrap_or(u64::MAX)
+        u64::try_from(encoded_len(&payload.0)).unwrap_or(u64::MAX)
     }
 }
 
@@ -84,10 +84,10 @@ impl Writes {
 
 /// The callback that reports a write as durable. If dropped without being called, it reports a
 /// failure: the writer thread has ended, and openraft must not wait forever.
-pub(super) struct Synced {
+pub(super) struct WriteCallback {
     waiter: Option<Waiter>,
     /// The position that is durable after this write; `None` if no sync was requested.
-    point: Option<Point>,
+    point: Option<Position>,
     writes: Arc<Writes>,
 }
 
@@ -98,8 +98,8 @@ pub(super) enum Waiter {
     Nobody,
 }
 
-impl Synced {
-    pub(super) const fn new(waiter: Waiter, point: Option<Point>, writes: Arc<Writes>) -> Self {
+impl WriteCallback {
+    pub(super) const fn new(waiter: Waiter, point: Option<Position>, writes: Arc<Writes>) -> Self {
         Self {
             waiter: Some(waiter),
             point,
@@ -107,7 +107,7 @@ impl Synced {
         }
     }
 
-    fn tell(&mut self, result: io::Result<()>) {
+    fn complete(&mut self, result: io::Result<()>) {
         let Some(waiter) = self.waiter.take() else {
             return;
         };
@@ -115,24 +115,24 @@ impl Synced {
             Some(point) => self.writes.mark.set(point),
             None => Ok(()),
         });
-        let told = marked.map_err(|error| self.writes.failed(&error));
+        let outcome = marked.map_err(|error| self.writes.failed(&error));
         match waiter {
             // The receiver may already have been dropped during shutdown.
-            Waiter::Change(waiter) => drop(waiter.send(told)),
-            Waiter::Entries(callback) => callback.io_completed(told),
+            Waiter::Change(waiter) => drop(waiter.send(outcome)),
+            Waiter::Entries(callback) => callback.io_completed(outcome),
             Waiter::Nobody => {}
         }
     }
 }
 
-impl Callback for Synced {
+impl Callback for WriteCallback {
     fn send(mut self, res: io::Result<()>) {
-        self.tell(res);
+        self.complete(res);
     }
 }
 
-impl Drop for Synced {
+impl Drop for WriteCallback {
     fn drop(&mut self) {
-        self.tell(Err(io::Error::other("its writer ended")));
+        self.complete(Err(io::Error::other("its writer ended")));
     }
 }

@@ -35,9 +35,9 @@ struct Incoming {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     /// The number of bytes received, which is the offset of the next piece.
-    Partly(u64),
+    Partial(u64),
     /// The whole snapshot.
-    Wholly(Transfer, Vec<u8>),
+    Complete(Transfer, Vec<u8>),
 }
 
 impl Assembly {
@@ -66,7 +66,7 @@ impl Assembly {
             },
             other => {
                 self.incoming = other;
-                return Ok(Progress::Partly(0));
+                return Ok(Progress::Partial(0));
             }
         };
         let room = incoming.transfer.total.saturating_sub(len(&incoming.bytes));
@@ -76,10 +76,10 @@ impl Assembly {
         }
         let have = len(&incoming.bytes);
         if have == incoming.transfer.total {
-            return Ok(Progress::Wholly(incoming.transfer, incoming.bytes));
+            return Ok(Progress::Complete(incoming.transfer, incoming.bytes));
         }
         self.incoming = Some(incoming);
-        Ok(Progress::Partly(have))
+        Ok(Progress::Partial(have))
     }
 
     /// Discards a partial snapshot if no piece has arrived for [`IDLE_MAX`].
@@ -122,12 +122,12 @@ mod tests {
     #[test]
     fn pieces_in_order_make_the_snapshot() {
         let mut assembly = Assembly::default();
-        assert_eq!(add(&mut assembly, piece(1, 0, b"ab")), Progress::Partly(2));
-        assert_eq!(add(&mut assembly, piece(1, 2, b"cd")), Progress::Partly(4));
-        let whole = Progress::Wholly(transfer(1, 6), b"abcdef".to_vec());
+        assert_eq!(add(&mut assembly, piece(1, 0, b"ab")), Progress::Partial(2));
+        assert_eq!(add(&mut assembly, piece(1, 2, b"cd")), Progress::Partial(4));
+        let whole = Progress::Complete(transfer(1, 6), b"abcdef".to_vec());
         assert_eq!(add(&mut assembly, piece(1, 4, b"ef")), whole);
         // Nothing is left of it.
-        assert_eq!(add(&mut assembly, piece(1, 4, b"ef")), Progress::Partly(0));
+        assert_eq!(add(&mut assembly, piece(1, 4, b"ef")), Progress::Partial(0));
     }
 
     #[test]
@@ -135,24 +135,27 @@ mod tests {
         let mut assembly = Assembly::default();
         add(&mut assembly, piece(1, 0, b"ab"));
         add(&mut assembly, piece(1, 2, b"cd"));
-        assert_eq!(add(&mut assembly, piece(1, 2, b"cd")), Progress::Partly(4));
-        assert_eq!(add(&mut assembly, piece(1, 5, b"f")), Progress::Partly(4));
+        assert_eq!(add(&mut assembly, piece(1, 2, b"cd")), Progress::Partial(4));
+        assert_eq!(add(&mut assembly, piece(1, 5, b"f")), Progress::Partial(4));
     }
 
     #[test]
     fn a_new_leader_begins_anew_and_the_old_one_cannot_go_on() {
         let mut assembly = Assembly::default();
         add(&mut assembly, piece(1, 0, b"ab"));
-        assert_eq!(add(&mut assembly, piece(2, 0, b"AB")), Progress::Partly(2));
-        assert_eq!(add(&mut assembly, piece(1, 2, b"cd")), Progress::Partly(0));
-        assert_eq!(add(&mut assembly, piece(2, 2, b"CD")), Progress::Partly(4));
+        assert_eq!(add(&mut assembly, piece(2, 0, b"AB")), Progress::Partial(2));
+        assert_eq!(add(&mut assembly, piece(1, 2, b"cd")), Progress::Partial(0));
+        assert_eq!(add(&mut assembly, piece(2, 2, b"CD")), Progress::Partial(4));
     }
 
     #[test]
     fn more_than_was_announced_is_not_taken() {
         let mut assembly = Assembly::default();
         add(&mut assembly, piece(1, 0, b"abcd"));
-        assert_eq!(add(&mut assembly, piece(1, 4, b"efg")), Progress::Partly(4));
+        assert_eq!(
+            add(&mut assembly, piece(1, 4, b"efg")),
+            Progress::Partial(4)
+        );
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::types::RaftId;
 
 /// Maximum number of former addresses kept per peer. At the limit the set is cleared, and
 /// connections to those addresses are no longer redirected.
-const LEFT_MAX: usize = 64;
+const FORMER_ADDRESSES_MAX: usize = 64;
 
 /// New addresses by raft id.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub(in crate::raft) struct AddressBook {
 
 #[derive(Debug)]
 struct Move {
-    left: BTreeSet<SocketAddr>,
+    former: BTreeSet<SocketAddr>,
     now: SocketAddr,
 }
 
@@ -32,23 +32,23 @@ impl AddressBook {
     pub(in crate::raft) fn moved(&self, id: RaftId, configured: SocketAddr, now: SocketAddr) {
         let mut moves = self.moves.write().unwrap_or_else(PoisonError::into_inner);
         let entry = moves.entry(id).or_insert_with(|| Move {
-            left: BTreeSet::new(),
+            former: BTreeSet::new(),
             now,
         });
-        if entry.left.len() >= LEFT_MAX {
-            entry.left.clear();
+        if entry.former.len() >= FORMER_ADDRESSES_MAX {
+            entry.former.clear();
         }
-        entry.left.extend([configured, entry.now]);
-        entry.left.remove(&now);
+        entry.former.extend([configured, entry.now]);
+        entry.former.remove(&now);
         entry.now = now;
     }
 
     /// The peer's current address, if it is known to have left `configured`. Otherwise `None`: the
     /// configured address is then newer than anything recorded here.
-    pub(super) fn elsewhere(&self, id: RaftId, configured: SocketAddr) -> Option<SocketAddr> {
+    pub(super) fn redirect(&self, id: RaftId, configured: SocketAddr) -> Option<SocketAddr> {
         let moves = self.moves.read().unwrap_or_else(PoisonError::into_inner);
         let entry = moves.get(&id)?;
-        entry.left.contains(&configured).then_some(entry.now)
+        entry.former.contains(&configured).then_some(entry.now)
     }
 }
 
@@ -67,17 +67,17 @@ mod tests {
         let book = AddressBook::default();
         book.moved(ID, at(1), at(2));
         book.moved(ID, at(1), at(3));
-        assert_eq!(book.elsewhere(ID, at(1)), Some(at(3)));
-        assert_eq!(book.elsewhere(ID, at(2)), Some(at(3)));
-        assert_eq!(book.elsewhere(ID, at(3)), None);
-        assert_eq!(book.elsewhere(RaftId::new(2), at(1)), None);
+        assert_eq!(book.redirect(ID, at(1)), Some(at(3)));
+        assert_eq!(book.redirect(ID, at(2)), Some(at(3)));
+        assert_eq!(book.redirect(ID, at(3)), None);
+        assert_eq!(book.redirect(RaftId::new(2), at(1)), None);
     }
 
     #[test]
     fn a_configured_address_that_is_not_known_as_left_is_kept() {
         let book = AddressBook::default();
         book.moved(ID, at(1), at(2));
-        assert_eq!(book.elsewhere(ID, at(9)), None);
+        assert_eq!(book.redirect(ID, at(9)), None);
     }
 
     #[test]
@@ -85,8 +85,8 @@ mod tests {
         let book = AddressBook::default();
         book.moved(ID, at(1), at(2));
         book.moved(ID, at(1), at(1));
-        assert_eq!(book.elsewhere(ID, at(1)), None);
-        assert_eq!(book.elsewhere(ID, at(2)), Some(at(1)));
+        assert_eq!(book.redirect(ID, at(1)), None);
+        assert_eq!(book.redirect(ID, at(2)), Some(at(1)));
     }
 
     #[test]
@@ -95,7 +95,7 @@ mod tests {
         for port in 1..1_000 {
             book.moved(ID, at(port), at(port + 1));
         }
-        assert!(book.moves.read().unwrap()[&ID].left.len() <= LEFT_MAX + 2);
-        assert_eq!(book.elsewhere(ID, at(999)), Some(at(1_000)));
+        assert!(book.moves.read().unwrap()[&ID].former.len() <= FORMER_ADDRESSES_MAX + 2);
+        assert_eq!(book.redirect(ID, at(999)), Some(at(1_000)));
     }
 }

@@ -22,7 +22,7 @@ use super::super::config::Timers;
 use super::super::snapshot;
 use super::super::type_config::{Peer, Snapshot, TypeConfig, Vote};
 use super::book::AddressBook;
-use super::message::{Envelope, Piece, Reply, Request, Transfer, pack, unpack};
+use super::message::{Envelope, Piece, Reply, Request, Transfer, decode, encode};
 use super::quorum::Quorum;
 use super::{Transport, TransportError};
 use crate::host::Storage;
@@ -110,7 +110,7 @@ impl Client {
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
         // No node votes for a candidate with an empty log, so this probe has no side effects.
         let question = VoteRequest::new(Vote::new(0, self.own), None);
-        let asked = self.ask(RPCTypes::Vote, Request::PreVote(question), deadline);
+        let asked = self.send(RPCTypes::Vote, Request::PreVote(question), deadline);
         match asked.await {
             Ok(Reply::Vote(VoteResponse { vote, .. })) => {
                 !vote.committed || vote.leader_id.voted_for != self.target
@@ -120,19 +120,19 @@ impl Client {
         }
     }
 
-    async fn ask(&self, kind: RPCTypes, request: Request, deadline: Duration) -> Rpc<Reply> {
+    async fn send(&self, kind: RPCTypes, request: Request, deadline: Duration) -> Rpc<Reply> {
         let target = self.target;
-        let payload = pack(&Envelope { target, request }).map_err(unreadable)?;
+        let payload = encode(&Envelope { target, request }).map_err(unreadable)?;
         let moved = self
             .book
-            .elsewhere(target, self.peer.rpc_addr)
+            .redirect(target, self.peer.rpc_addr)
             .map(|rpc_addr| Peer {
                 rpc_addr,
                 ..self.peer.clone()
             });
         let to = moved.as_ref().unwrap_or(&self.peer);
         match self.transport.call(to, target, payload, deadline).await {
-            Ok(answer) => unpack(&answer).map_err(unreadable),
+            Ok(answer) => decode(&answer).map_err(unreadable),
             Err(TransportError::TimedOut) => Err(RPCError::Timeout(Timeout {
                 action: kind,
                 id: self.own,
@@ -163,7 +163,7 @@ impl Client {
             };
             let request = Request::Piece(piece);
             let reply = self
-                .ask(RPCTypes::InstallSnapshot, request, PIECE_DEADLINE)
+                .send(RPCTypes::InstallSnapshot, request, PIECE_DEADLINE)
                 .await?;
             let have = match reply {
                 Reply::Installed(response) => return Ok(response),
@@ -192,7 +192,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        if self.is_for_heartbeats && !self.quorum.lets_speak(self.began) {
+        if self.is_for_heartbeats && !self.quorum.may_send_heartbeat(self.began) {
             let reason = "heartbeats are paused because no quorum answers";
             return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
         }
@@ -206,7 +206,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         } else {
             Request::Append(rpc)
         };
-        match self.ask(RPCTypes::AppendEntries, request, deadline).await? {
+        match self
+            .send(RPCTypes::AppendEntries, request, deadline)
+            .await?
+        {
             Reply::Append(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -218,7 +221,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
         let request = Request::Vote(rpc);
-        match self.ask(RPCTypes::Vote, request, option.hard_ttl()).await? {
+        match self
+            .send(RPCTypes::Vote, request, option.hard_ttl())
+            .await?
+        {
             Reply::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -230,7 +236,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
         let request = Request::PreVote(rpc);
-        match self.ask(RPCTypes::Vote, request, option.hard_ttl()).await? {
+        match self
+            .send(RPCTypes::Vote, request, option.hard_ttl())
+            .await?
+        {
             Reply::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -243,7 +252,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
         let request = Request::Transfer(rpc);
         match self
-            .ask(RPCTypes::TransferLeader, request, option.hard_ttl())
+            .send(RPCTypes::TransferLeader, request, option.hard_ttl())
             .await?
         {
             Reply::Transfer(response) => Ok(response),

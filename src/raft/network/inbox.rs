@@ -13,7 +13,7 @@ use super::super::machine::Machine;
 use super::super::snapshot;
 use super::super::type_config::{Snapshot, TypeConfig};
 use super::assembly::{Assembly, Progress};
-use super::message::{Envelope, Piece, Reply, Request, pack, unpack};
+use super::message::{Envelope, Piece, Reply, Request, decode, encode};
 use crate::host::Storage;
 use crate::types::RaftId;
 
@@ -26,7 +26,7 @@ pub(in crate::raft) struct Inbox {
     assembly: Mutex<Assembly>,
     last_contact: Mutex<Option<Instant>>,
     /// Whether the most recent leader reported that it cannot reach a quorum.
-    is_leader_alone: AtomicBool,
+    leader_lacks_quorum: AtomicBool,
     /// See [`Self::votes_from`].
     votes_from: Instant,
 }
@@ -53,7 +53,7 @@ impl Inbox {
             votes_from,
             assembly: Mutex::default(),
             last_contact: Mutex::new(None),
-            is_leader_alone: AtomicBool::new(false),
+            leader_lacks_quorum: AtomicBool::new(false),
         }
     }
 
@@ -72,8 +72,8 @@ impl Inbox {
     }
 
     /// Whether the most recent leader reported that it cannot reach a quorum.
-    pub(in crate::raft) fn is_leader_alone(&self) -> bool {
-        self.is_leader_alone.load(Ordering::Relaxed)
+    pub(in crate::raft) fn leader_lacks_quorum(&self) -> bool {
+        self.leader_lacks_quorum.load(Ordering::Relaxed)
     }
 
     /// Checks that a message decodes and is addressed to this node, without processing it.
@@ -84,7 +84,7 @@ impl Inbox {
     /// Decodes a message. Fails if it is addressed to another raft node.
     fn open(&self, payload: &[u8]) -> Result<Envelope, HandleError> {
         let envelope: Envelope =
-            unpack(payload).map_err(|reason| HandleError::Malformed { reason })?;
+            decode(payload).map_err(|reason| HandleError::Malformed { reason })?;
         if envelope.target == self.own {
             return Ok(envelope);
         }
@@ -99,8 +99,8 @@ impl Inbox {
         let malformed = |reason| HandleError::Malformed { reason };
         let envelope = self.open(&payload)?;
         let reply = match envelope.request {
-            Request::Append(rpc) => self.take_entries(rpc, false).await?,
-            Request::Alone(rpc) => self.take_entries(rpc, true).await?,
+            Request::Append(rpc) => self.handle_append(rpc, false).await?,
+            Request::Alone(rpc) => self.handle_append(rpc, true).await?,
             Request::Vote(rpc) => {
                 self.await_vote(&rpc).await;
                 let answer = self.raft.vote(rpc).await;
@@ -115,9 +115,9 @@ impl Inbox {
                 let answer = self.raft.handle_transfer_leader(rpc).await;
                 Reply::Transfer(answer.map_err(|error| HandleError::stopped(&error))?)
             }
-            Request::Piece(piece) => self.take_piece(piece).await?,
+            Request::Piece(piece) => self.handle_piece(piece).await?,
         };
-        pack(&reply).map_err(malformed)
+        encode(&reply).map_err(malformed)
     }
 
     /// Waits until this node may vote. Two kinds of request cannot violate a lease and skip the
@@ -129,7 +129,7 @@ impl Inbox {
         }
     }
 
-    async fn take_entries(
+    async fn handle_append(
         &self,
         rpc: AppendEntriesRequest<TypeConfig>,
         is_alone: bool,
@@ -139,17 +139,17 @@ impl Inbox {
         let answer = answer.map_err(|error| HandleError::stopped(&error))?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.heard_leader();
-            self.is_leader_alone.store(is_alone, Ordering::Relaxed);
+            self.leader_lacks_quorum.store(is_alone, Ordering::Relaxed);
         }
         Ok(Reply::Append(answer))
     }
 
-    async fn take_piece(&self, piece: Piece) -> Result<Reply, HandleError> {
+    async fn handle_piece(&self, piece: Piece) -> Result<Reply, HandleError> {
         let malformed = |reason| HandleError::Malformed { reason };
         let progress = self.assembly().add(piece, Instant::now());
         let (transfer, bytes) = match progress.map_err(malformed)? {
-            Progress::Partly(have) => return Ok(Reply::Have(have)),
-            Progress::Wholly(transfer, bytes) => (transfer, bytes),
+            Progress::Partial(have) => return Ok(Reply::Have(have)),
+            Progress::Complete(transfer, bytes) => (transfer, bytes),
         };
         let decoding = self.storage.work(move || snapshot::decode(&bytes));
         let (meta, state) = decoding

@@ -78,7 +78,7 @@ pub(super) enum Reply {
 ///
 /// # Errors
 /// A description of the failure, if the message cannot be serialized or is too large.
-pub(super) fn pack(message: &impl Serialize) -> Result<Bytes, String> {
+pub(super) fn encode(message: &impl Serialize) -> Result<Bytes, String> {
     let bytes = postcard::to_allocvec(message).map_err(|error| error.to_string())?;
     check_size(bytes.len())?;
     Ok(bytes.into())
@@ -89,7 +89,7 @@ pub(super) fn pack(message: &impl Serialize) -> Result<Bytes, String> {
 ///
 /// # Errors
 /// A description of the failure, if the message is malformed or too large.
-pub(super) fn unpack<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, String> {
+pub(super) fn decode<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, String> {
     check_size(bytes.len())?;
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
@@ -117,35 +117,35 @@ mod tests {
             target: RaftId::new(7),
             request: Request::Vote(VoteRequest::new(Vote::new(3, RaftId::new(9)), None)),
         };
-        let bytes = pack(&envelope).unwrap();
-        let back: Envelope = unpack(&bytes).unwrap();
+        let bytes = encode(&envelope).unwrap();
+        let back: Envelope = decode(&bytes).unwrap();
         assert_eq!(back.target, envelope.target);
         assert!(matches!(back.request, Request::Vote(request) if request.vote.leader_id.term == 3));
 
         let mut longer = bytes.to_vec();
         longer.push(0);
-        assert!(unpack::<Envelope>(&longer).is_err());
-        assert!(unpack::<Envelope>(&bytes[..bytes.len() - 1]).is_err());
+        assert!(decode::<Envelope>(&longer).is_err());
+        assert!(decode::<Envelope>(&bytes[..bytes.len() - 1]).is_err());
     }
 
     #[test]
     fn a_message_above_the_bound_is_neither_written_nor_read() {
         let large = vec![0_u8; MESSAGE_BYTES_MAX + 1];
-        assert!(unpack::<Envelope>(&large).is_err());
-        assert!(pack(&Bytes::from(large)).is_err());
+        assert!(decode::<Envelope>(&large).is_err());
+        assert!(encode(&Bytes::from(large)).is_err());
     }
 
     proptest::proptest! {
         #[test]
         fn no_bytes_make_the_reader_panic(bytes: Vec<u8>) {
-            drop(unpack::<Envelope>(&bytes));
-            drop(unpack::<Reply>(&bytes));
+            drop(decode::<Envelope>(&bytes));
+            drop(decode::<Reply>(&bytes));
         }
     }
 
     #[test]
     fn the_bytes_of_raft_messages_are_pinned() {
-        crate::formats::pin_as("raft-request", |it: Envelope| pack(&it).unwrap().to_vec());
-        crate::formats::pin_as("raft-reply", |it: Reply| pack(&it).unwrap().to_vec());
+        crate::formats::pin_as("raft-request", |it: Envelope| encode(&it).unwrap().to_vec());
+        crate::formats::pin_as("raft-reply", |it: Reply| encode(&it).unwrap().to_vec());
     }
 }

@@ -85,5 +85,5 @@ pub(super) fn vote_request(
     rpc: openraft::raft::VoteRequest<super::type_config::TypeConfig>,
 ) -> Bytes {
     let request = message::Request::Vote(rpc);
-    message::pack(&message::Envelope { target, request }).unwrap()
+    message::encode(&message::Envelope { target, request }).unwrap()
 }

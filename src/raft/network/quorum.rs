@@ -44,26 +44,27 @@ impl Quorum {
 
     /// Whether this node, leader since `began`, has lost its quorum.
     pub(super) fn is_lost(&self, began: Instant) -> bool {
-        self.unanswered(began) > self.timers.silence()
+        self.since_quorum_ack(began) > self.timers.contact_timeout()
     }
 
     /// Whether this node, leader since `began`, may send heartbeats now.
-    pub(super) fn lets_speak(&self, began: Instant) -> bool {
-        speaks_after(self.unanswered(began), self.timers)
+    pub(super) fn may_send_heartbeat(&self, began: Instant) -> bool {
+        sends_heartbeats_after(self.since_quorum_ack(began), self.timers)
     }
 
     /// Time since a quorum last responded, but at most the time since this node became leader.
-    fn unanswered(&self, began: Instant) -> Duration {
+    fn since_quorum_ack(&self, began: Instant) -> Duration {
         let metrics = self.metrics.get().map(WatchReceiver::borrow_watched);
-        let answered = metrics.and_then(|metrics| lease::unanswered(&metrics));
+        let answered = metrics.and_then(|metrics| lease::since_quorum_ack(&metrics));
         answered.map_or_else(|| began.elapsed(), |ago| ago.min(began.elapsed()))
     }
 }
 
-fn speaks_after(unanswered: Duration, timers: Timers) -> bool {
-    let patience = timers.lease() * 2;
-    let turns = unanswered.saturating_sub(patience).as_millis() / timers.hold_back().as_millis();
-    unanswered < patience || turns % 2 == 1
+fn sends_heartbeats_after(since_quorum_ack: Duration, timers: Timers) -> bool {
+    let grace_period = timers.lease() * 2;
+    let turns = since_quorum_ack.saturating_sub(grace_period).as_millis()
+        / timers.heartbeat_pause().as_millis();
+    since_quorum_ack < grace_period || turns % 2 == 1
 }
 
 #[cfg(test)]
@@ -74,17 +75,20 @@ mod tests {
     fn a_leader_without_a_quorum_is_silent_for_longer_than_an_election_takes_and_speaks_again() {
         for multiplier in [1, 5, 10] {
             let timers = Timers::of(multiplier);
-            let (patience, turn) = (timers.lease() * 2, timers.hold_back());
+            let (grace_period, turn) = (timers.lease() * 2, timers.heartbeat_pause());
             let soon = Duration::from_millis(1);
-            assert!(speaks_after(patience.checked_sub(soon).unwrap(), timers));
-            assert!(!speaks_after(patience, timers));
-            assert!(!speaks_after(
-                (patience + turn).checked_sub(soon).unwrap(),
+            assert!(sends_heartbeats_after(
+                grace_period.checked_sub(soon).unwrap(),
                 timers
             ));
-            assert!(speaks_after(patience + turn, timers));
-            assert!(!speaks_after(patience + 2 * turn, timers));
-            let election = timers.lease() + timers.patience() + 2 * timers.vote();
+            assert!(!sends_heartbeats_after(grace_period, timers));
+            assert!(!sends_heartbeats_after(
+                (grace_period + turn).checked_sub(soon).unwrap(),
+                timers
+            ));
+            assert!(sends_heartbeats_after(grace_period + turn, timers));
+            assert!(!sends_heartbeats_after(grace_period + 2 * turn, timers));
+            let election = timers.lease() + timers.grace_period() + 2 * timers.vote();
             assert!(turn > election);
         }
     }

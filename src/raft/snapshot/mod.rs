@@ -77,7 +77,7 @@ pub enum SnapshotError {
 }
 
 /// The newest valid snapshot, and the paths of any newer, corrupt files.
-type Seen = (Option<Snapshot>, Vec<PathBuf>);
+type ScanResult = (Option<Snapshot>, Vec<PathBuf>);
 
 impl SnapshotError {
     /// Converts a write failure to an I/O error whose message gives the file, cause and remedy.
@@ -116,7 +116,7 @@ fn not_readable(damaged: &[PathBuf]) -> String {
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
     /// Where the snapshots are written, if anywhere.
-    place: Storage,
+    storage: Storage,
     current: ArcSwapOption<Snapshot>,
     /// Held while files are written and removed.
     writing: Mutex<()>,
@@ -151,13 +151,13 @@ impl SnapshotStore {
         let bytes = store.read(IN_STORE).map_err(io_error("read", path))?;
         let found = bytes.map(|bytes| decode(&bytes)).transpose()?;
         let found = found.map(|(meta, snapshot)| Snapshot { meta, snapshot });
-        check_reach(path, found.as_ref(), purged, &[])?;
+        check_covers_purged(path, found.as_ref(), purged, &[])?;
         Ok(Self::new(Storage::Store(store), found))
     }
 
-    fn new(place: Storage, found: Option<Snapshot>) -> Self {
+    fn new(storage: Storage, found: Option<Snapshot>) -> Self {
         Self {
-            place,
+            storage,
             current: ArcSwapOption::from_pointee(found),
             writing: Mutex::new(()),
         }
@@ -165,7 +165,7 @@ impl SnapshotStore {
 
     /// Where the snapshots are written.
     pub(super) const fn storage(&self) -> &Storage {
-        &self.place
+        &self.storage
     }
 
     /// Whether there is a snapshot in a directory, readable or not.
@@ -195,7 +195,7 @@ impl SnapshotStore {
         if have.is_some() && have >= meta.last_log_id {
             return Ok(());
         }
-        match &self.place {
+        match &self.storage {
             Storage::Directory(dir) => {
                 let bytes = encode(&meta, &state)?;
                 file::write(dir, &file::name(meta.last_log_id), &bytes)?;
@@ -238,7 +238,7 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> S
 /// Finds the newest readable snapshot, and checks that the log continues from it.
 fn newest_readable(dir: &Path, purged: Option<LogId>) -> Result<Option<Snapshot>, SnapshotError> {
     let (found, damaged) = look(dir, purged)?;
-    set_aside(&damaged)?;
+    quarantine(&damaged)?;
     Ok(found)
 }
 
@@ -247,7 +247,7 @@ fn newest_readable(dir: &Path, purged: Option<LogId>) -> Result<Option<Snapshot>
 ///
 /// # Errors
 /// `Io`, or `Gap` if entries are missing between the snapshot and the log.
-pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<Seen, SnapshotError> {
+pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<ScanResult, SnapshotError> {
     let mut damaged = Vec::new();
     let mut found = None;
     for path in file::newest_first(dir)? {
@@ -263,12 +263,12 @@ pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<Seen, SnapshotEr
             }
         }
     }
-    check_reach(dir, found.as_ref(), purged, &damaged)?;
+    check_covers_purged(dir, found.as_ref(), purged, &damaged)?;
     Ok((found, damaged))
 }
 
 /// Checks that the snapshot covers every entry purged from the log.
-fn check_reach(
+fn check_covers_purged(
     dir: &Path,
     found: Option<&Snapshot>,
     purged: Option<LogId>,
@@ -286,7 +286,7 @@ fn check_reach(
 }
 
 /// Renames corrupt files, so that they are not read again and do not count towards [`KEPT`].
-fn set_aside(damaged: &[PathBuf]) -> Result<(), SnapshotError> {
+fn quarantine(damaged: &[PathBuf]) -> Result<(), SnapshotError> {
     for path in damaged {
         let aside = path.with_extension("damaged");
         fs::rename(path, &aside).map_err(io_error("rename", path))?;

@@ -42,7 +42,7 @@ async fn the_word_on_the_last_writes_is_not_awaited_for_ever() {
     cluster.net.isolate(old.status().id, &ids);
     let _writing = taken_up(&old, "lost").await;
     let began = tokio::time::Instant::now();
-    assert!(!within(old.settle(Duration::from_secs(2))).await);
+    assert!(!within(old.await_pending_writes(Duration::from_secs(2))).await);
     assert!(
         began.elapsed() < Duration::from_secs(3),
         "{:?}",
@@ -64,7 +64,7 @@ async fn that_the_last_writes_are_gone_is_a_word_too() {
     leader(&without(&nodes, &old)).await;
     let settled = tokio::spawn({
         let old = old.clone();
-        async move { old.settle(DEADLINE / 2).await }
+        async move { old.await_pending_writes(DEADLINE / 2).await }
     });
     tokio::task::yield_now().await;
     cluster.net.heal();

@@ -74,13 +74,13 @@ async fn leadership_given_away_ends_lease_reads_at_once() {
     let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     old.read_barrier(Freshness::Quorum).await.unwrap();
-    old.bar_lease(old.status().term);
+    old.revoke_lease(old.status().term);
     let lease = Duration::from_millis(500);
     let metrics = old.inner.raft.metrics();
     let metrics = metrics.borrow_watched();
-    let barred = Some(metrics.current_term);
+    let revoked = Some(metrics.current_term);
     assert!(super::super::lease::holds(&metrics, None, lease));
-    assert!(!super::super::lease::holds(&metrics, barred, lease));
+    assert!(!super::super::lease::holds(&metrics, revoked, lease));
 }
 
 #[tokio::test]
