@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::DataDirError;
 
-/// The largest file that is read or written here, in bytes: 1 MiB. A bootstrap ledger or ten
-/// thousand addresses are far smaller, and a wrong file must not fill the memory.
+/// Maximum size of a file that is read or written here: 1 MiB. Valid records are far smaller, even
+/// with ten thousand addresses, and a stray file must not exhaust memory.
 pub(super) const BYTES_MAX: usize = 1 << 20;
 /// The file used to lock the directory.
 const LOCK: &str = "lock";
@@ -19,7 +19,7 @@ const FILE_MODE: u32 = 0o600;
 /// The write permission bits of owner, group and others.
 const WRITE_BITS: u32 = 0o222;
 
-/// Says whether a directory is there or could be created, without writing.
+/// Checks, without writing, that the directory is writable or could be created.
 pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
     for path in dir.ancestors().map(here) {
         match path.metadata() {
@@ -36,7 +36,8 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
                 });
             }
             Ok(_usable) => return Ok(()),
-            // If a file blocks the path, a later iteration finds it.
+            // If a regular file is in the way, a later iteration reaches that ancestor and reports
+            // it.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -136,7 +137,7 @@ fn holder(file: &File) -> Option<u32> {
     text.trim().parse().ok()
 }
 
-/// Says whether a directory is there and holds something.
+/// Whether the directory exists and is not empty.
 pub(super) fn has_entries(dir: &Path) -> Result<bool, DataDirError> {
     match std::fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_some()),
@@ -217,7 +218,7 @@ pub(super) fn remove(dir: &Path, file: &str) -> Result<(), DataDirError> {
     }
 }
 
-/// Puts a directory's entries on the disk.
+/// Syncs a directory, so that changes to its entries are durable.
 fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
     File::open(dir)
         .and_then(|dir| dir.sync_all())

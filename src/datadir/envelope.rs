@@ -1,4 +1,4 @@
-//! The form of a record on disk: format, checksum, value.
+//! The on-disk format of a record: version, checksum, value.
 //!
 //! One byte of format version, 32 bytes of SHA-256 over version and value, then the value in
 //! postcard. Later formats must keep this header. The checksum detects torn and corrupt files; it
@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::DataDirError;
 use super::disk::BYTES_MAX;
 
-/// The format that is written.
+/// The current format version.
 const FORMAT: u8 = 1;
 
 /// Encodes a value as a record.
@@ -34,7 +34,7 @@ pub(super) fn wrap<T: Serialize>(path: &Path, value: &T) -> Result<Vec<u8>, Data
     Ok(bytes)
 }
 
-/// Reads a value back.
+/// Verifies a record and decodes its value.
 pub(super) fn unwrap<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, DataDirError> {
     let damaged = |why| DataDirError::Damaged {
         path: path.to_owned(),

@@ -1,4 +1,4 @@
-//! What can be wrong with a data directory, and what to do about it.
+//! Data directory errors, with advice for the operator.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,12 +23,12 @@ pub enum DataDirError {
     /// The path, or one of its ancestors, is not a directory.
     #[error("data directory {}: {} is not a directory", dir.display(), path.display())]
     NotADirectory {
-        /// The directory asked for.
+        /// The configured data directory.
         dir: PathBuf,
         /// The path that exists but is not a directory.
         path: PathBuf,
     },
-    /// The directory cannot be written, or not be created.
+    /// The directory cannot be created or written to.
     #[error(
         "data directory {}: {} is not writable; it must belong to the user that runs the agent, on \
          a file system that takes writes",
@@ -36,22 +36,22 @@ pub enum DataDirError {
         path.display()
     )]
     ReadOnly {
-        /// The directory asked for.
+        /// The configured data directory.
         dir: PathBuf,
-        /// What is not writable.
+        /// The path that is not writable.
         path: PathBuf,
     },
-    /// The system refused an operation.
+    /// An I/O operation failed.
     #[error("{operation} {}", path.display())]
     Io {
-        /// What was done, such as `write`.
+        /// The operation that failed, such as `write`.
         operation: &'static str,
         /// The file or directory of the operation.
         path: PathBuf,
         /// The I/O error.
         source: io::Error,
     },
-    /// A file holds something other than what was written.
+    /// A file is corrupt.
     #[error(
         "{} is damaged: {why}; {}",
         path.display(),
@@ -60,7 +60,7 @@ pub enum DataDirError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         why: &'static str,
     },
     /// A file was written by a later version of the program.
@@ -71,10 +71,10 @@ pub enum DataDirError {
     Newer {
         /// The file.
         path: PathBuf,
-        /// Its format.
+        /// The file's format version.
         format: u8,
     },
-    /// A value cannot be kept in a record.
+    /// A value cannot be serialized, or is too large for a record.
     #[error("write {}: {why}", path.display())]
     Unwritable {
         /// The record's file.
@@ -82,7 +82,7 @@ pub enum DataDirError {
         /// What is wrong with the value.
         why: &'static str,
     },
-    /// There is a raft log, but not the id that wrote it.
+    /// A raft log exists, but the file with the raft id of its owner is missing.
     #[error(
         "{} holds a raft log, but the raft-id file that belongs to it is gone; restore it from a \
          backup of this same agent, or empty {} to start as a new agent",
@@ -90,7 +90,7 @@ pub enum DataDirError {
         dir.display()
     )]
     OrphanLog {
-        /// The folder of the log.
+        /// The directory of the log.
         log: PathBuf,
         /// The data directory.
         dir: PathBuf,

@@ -1,4 +1,4 @@
-//! Folders with many small files, such as one for each service that was registered.
+//! Subdirectories with many small files, such as one file per registered service.
 
 use std::io;
 
@@ -9,8 +9,8 @@ use super::{DataDir, DataDirError, disk};
 type NamedFile = (String, Vec<u8>);
 
 impl DataDir {
-    /// The names and contents of a folder's files, skipping oversized files and other kinds of
-    /// entry. Empty if the folder is missing or the storage is not a real directory.
+    /// The names and contents of a directory's files, skipping oversized files and other kinds of
+    /// entry. Empty if the directory is missing or the storage is not a real directory.
     ///
     /// # Errors
     ///
@@ -45,8 +45,8 @@ impl DataDir {
         Ok(files)
     }
 
-    /// Writes a file in a folder atomically. With `is_synced` it is durable on return; otherwise it
-    /// survives a process crash but perhaps not a power loss.
+    /// Writes a file in a directory atomically. With `is_synced` the file is durable on return;
+    /// otherwise it survives a process crash but perhaps not a power loss.
     ///
     /// # Errors
     ///
@@ -70,7 +70,7 @@ impl DataDir {
         }
     }
 
-    /// Removes a file of a folder, if it is there.
+    /// Removes a file from a subdirectory, if the file exists.
     ///
     /// # Errors
     ///

@@ -36,31 +36,31 @@ use crate::host::{Storage, Store};
 use crate::types::{NodeId, RaftId};
 use place::Place;
 
-/// File of the node id; Consul's name.
+/// The file that stores the node id. Consul uses the same name.
 const NODE_ID: &str = "node-id";
-/// File of the raft id.
+/// The file that stores the raft id.
 const RAFT_ID: &str = "raft-id";
-/// Folder of the `raft` module.
+/// The subdirectory with the raft log and snapshots.
 const RAFT: &str = "raft";
-/// Record of the last start.
+/// The record that stores the latest [`DataDir::generation`].
 const GENERATION: &str = "generation";
-/// Record of the servers last known.
+/// The record that stores the last known servers.
 const PEERS: &str = "peers";
-/// Record of whether the agent has left since the servers were recorded.
+/// The record that stores whether the agent has left the cluster since `PEERS` was written.
 const LEFT: &str = "left";
 
-/// A member, and where its gossip listened.
+/// A member's node id and last known gossip address.
 pub type Home = (NodeId, SocketAddr);
 
-/// An open data directory. Clones are the same directory; the last one dropped unlocks it.
+/// An open data directory. Clones share the lock, which is released when the last is dropped.
 #[derive(Debug, Clone)]
 pub struct DataDir {
     place: Arc<Place>,
 }
 
 impl DataDir {
-    /// Says whether a directory can be used, as far as can be known without writing: for
-    /// `validate`, also while an agent has the directory open.
+    /// Checks that a directory is usable, without writing to it or locking it, so that the
+    /// `validate` command also works while an agent is running.
     ///
     /// # Errors
     ///
@@ -81,8 +81,8 @@ impl DataDir {
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Locked`] if another process has it; [`DataDirError::NotADirectory`] and
-    /// [`DataDirError::Io`] if it cannot be created or written.
+    /// [`DataDirError::Locked`] if another process holds the lock; [`DataDirError::NotADirectory`]
+    /// and [`DataDirError::Io`] if it cannot be created or written.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         disk::create(dir)?;
         let lock = disk::lock(dir)?;
@@ -96,12 +96,12 @@ impl DataDir {
         })
     }
 
-    /// Opens the directory of a stopped agent to look at it: takes its lock, and creates and
-    /// writes nothing. Where there is no lock file no agent ever ran, and nothing is locked.
+    /// Opens the directory of a stopped agent for inspection, without creating or writing anything.
+    /// Takes the lock, unless the lock file is missing because no agent ever ran there.
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Locked`] if an agent has it; [`DataDirError::NotADirectory`];
+    /// [`DataDirError::Locked`] if an agent holds the lock; [`DataDirError::NotADirectory`];
     /// [`DataDirError::Io`].
     pub fn inspect(dir: &Path) -> Result<Self, DataDirError> {
         let lock = disk::lock_as_it_is(dir)?;
@@ -115,7 +115,7 @@ impl DataDir {
         })
     }
 
-    /// A directory that is forgotten with the process, for `-dev`.
+    /// An in-memory data directory, for `-dev`.
     pub fn memory() -> Self {
         Self {
             place: Arc::new(Place::Memory(Mutex::default())),
@@ -216,8 +216,9 @@ impl DataDir {
             .transpose()
     }
 
-    /// The generation of this start, in milliseconds since the Unix epoch: `now_ms`, or one more
-    /// than the last start's if the clock went back. It is stored before it is returned.
+    /// Stores and returns the generation, a number that increases with every start of the agent. It
+    /// is `now_ms` (milliseconds since the Unix epoch), or the previous generation plus one if the
+    /// clock went back.
     ///
     /// # Errors
     ///
@@ -238,9 +239,9 @@ impl DataDir {
         Ok(self.load(PEERS)?.unwrap_or_default())
     }
 
-    /// Stores the servers and their addresses, so that a restarted agent finds them even if no join
-    /// source answers. Skips the write if nothing changed. Also clears the record of a leave,
-    /// because the agent is a member again.
+    /// Stores the servers and their addresses, so that a restarted agent finds them even if
+    /// discovery through `retry_join` fails. Skips the write if nothing changed. Also clears the
+    /// record of a leave, because the agent is a member again.
     ///
     /// # Errors
     ///
@@ -274,7 +275,7 @@ impl DataDir {
         Ok(self.load(LEFT)?.unwrap_or(false))
     }
 
-    /// Remembers that the agent left.
+    /// Records that the agent has left the cluster.
     ///
     /// # Errors
     ///
@@ -297,8 +298,8 @@ impl DataDir {
         envelope::unwrap(&self.place.path_of(&file), &bytes).map(Some)
     }
 
-    /// Writes a record atomically: once this returns it is on the disk, and a crash before leaves
-    /// the old one.
+    /// Writes a record atomically and durably. A crash during the write leaves the old record
+    /// intact.
     ///
     /// # Errors
     ///
@@ -310,11 +311,11 @@ impl DataDir {
         self.place.write(&file, &bytes)
     }
 
-    /// Removes a record, if it is there: once this returns it is gone for good.
+    /// Durably removes a record, if it exists.
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Io`], after which the record may be there or not.
+    /// [`DataDirError::Io`], after which the record may or may not exist.
     pub fn remove(&self, name: &str) -> Result<(), DataDirError> {
         self.place.remove(&record(name))
     }

@@ -10,12 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::{DataDirError, disk};
 use crate::host::Store;
 
-/// Where things are kept.
+/// The storage backend of a data directory.
 pub(super) enum Place {
     Disk {
         dir: PathBuf,
-        /// The lock file, which is only kept open: the lock lives as long as the file is open. None
-        /// if there was no file to lock and none may be made.
+        /// The lock file. The lock is held as long as this file is open. `None` if the directory
+        /// was opened for inspection and has no lock file.
         _lock: Option<File>,
         /// Serializes writes, because two writes of the same file would share a temporary file.
         writing: Mutex<()>,
@@ -96,7 +96,7 @@ impl fmt::Debug for Place {
     }
 }
 
-/// Nothing is left half done under these locks, so a panic of another thread does not matter.
+/// Ignores poisoning, because a panic cannot leave the guarded data half updated.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

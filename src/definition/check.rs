@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::{DefinitionError, HttpProbe, Probe, ProbeTls, nothing_left};
 use crate::types::{Check, Health, Loose, LooseError, duration};
 
-/// The shortest interval between two runs; a shorter one is raised to this. As in Consul.
+/// Minimum interval between two runs of a check. Shorter values are raised to this, as in Consul.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// The shortest time after which a critical service is deregistered; a shorter one is raised to
-/// this. As in Consul.
+/// Minimum time before a critical service is deregistered. Shorter values are raised to this, as in
+/// Consul.
 const DEREGISTER_MIN: Duration = Duration::from_mins(1);
 
 /// A check, with all settings of its definition.
@@ -19,29 +19,30 @@ const DEREGISTER_MIN: Duration = Duration::from_mins(1);
 pub struct CheckDefinition {
     /// The id, unique on its node.
     pub id: String,
-    /// The name, for people.
+    /// The human-readable name.
     pub name: String,
-    /// A note, for people.
+    /// Free-form notes for operators.
     pub notes: String,
-    /// The id of the service that it belongs to; empty for a check of the node.
+    /// The id of the service that the check belongs to; empty for a node-level check.
     pub service_id: String,
     /// The state until the first result; critical if not set.
     pub status: Option<Health>,
-    /// How its state is determined.
+    /// How the check's state is determined.
     pub probe: Probe,
     /// Time between two runs; zero for a check that isn't run, such as a TTL check.
     pub interval: Duration,
-    /// The longest time that a run may take; zero for the default of its type.
+    /// Timeout of one run; zero selects the default for the check's type.
     pub timeout: Duration,
-    /// How many equal results in a row change its state.
+    /// How many consecutive successes or failures change the check's state.
     pub limits: RunLimits,
-    /// Deregister its service after it was critical for this long; zero: never.
+    /// The service is deregistered once this check has been critical for this long. Zero disables
+    /// deregistration.
     pub deregister_after: Duration,
-    /// The most bytes of output that are kept; 0 for the agent's limit.
+    /// Maximum number of bytes of output that are kept; 0 for the agent's limit.
     pub output_max: usize,
 }
 
-/// How many equal results in a row change the state of a check.
+/// How many consecutive successes or failures change the state of a check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RunLimits {
     /// Successful runs before the check is passing.
@@ -52,7 +53,7 @@ pub struct RunLimits {
     pub before_critical: u32,
 }
 
-/// The fields as they are written in the definition.
+/// The raw fields of a check definition, before validation and defaults.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Fields {
     id: String,
@@ -83,7 +84,7 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// Takes all fields of a check out of an object.
+    /// Parses the fields of a check, and rejects unknown fields.
     pub(super) fn read(mut from: Loose) -> Result<Self, DefinitionError> {
         let from = &mut from;
         let ids = (from.text("CheckID")?, from.text("ID")?);
@@ -119,8 +120,8 @@ impl Fields {
                 .unwrap_or_default(),
             output_max: from.number("OutputMaxSize")?.unwrap_or(0),
         };
-        // Accepted without effect: there are no access control lists, and the agent itself would
-        // set the proxy fields.
+        // These fields are accepted but ignored: there are no ACLs, and the proxy fields are not
+        // meant to be set by users.
         for idle in ["Token", "ProxyHTTP", "ProxyGRPC"] {
             drop(from.take(idle));
         }
@@ -133,7 +134,7 @@ impl Fields {
         *self == Self::default()
     }
 
-    /// Whether the state is a valid one, or not set.
+    /// Whether `status` is empty or a valid health state.
     pub(super) fn has_good_status(&self) -> bool {
         self.status.is_empty() || self.status.parse::<Health>().is_ok()
     }
@@ -142,7 +143,7 @@ impl Fields {
         !self.alias_node.is_empty() || !self.alias_service.is_empty()
     }
 
-    /// Returns the first mistake, in Consul's words and order.
+    /// Returns the first validation error. Messages and their order match Consul's.
     pub(super) fn validate(&self) -> Result<(), &'static str> {
         let targets = [
             &self.http.url,
@@ -188,7 +189,7 @@ impl Fields {
         }
     }
 
-    /// Makes the definition from validated fields.
+    /// Builds the definition from validated fields, applying defaults and minimums.
     pub(super) fn complete(self) -> CheckDefinition {
         let mut limits = self.limits;
         if limits.before_warning == 0 {
@@ -216,7 +217,8 @@ impl Fields {
         }
     }
 
-    /// If the fields of several types are set, the first type in this order counts, as in Consul.
+    /// Determines the check's type. If fields of several types are set, the first match below wins,
+    /// as in Consul.
     fn probe(self) -> Probe {
         let tls = self.http.tls.clone();
         let with = |is_used: bool| is_used.then_some(tls.clone());
@@ -286,7 +288,7 @@ fn http(from: &mut Loose) -> Result<HttpProbe, DefinitionError> {
 /// The name and the value of a header.
 type Header = (String, String);
 
-/// Lists of values by name; a single value counts as a list of one.
+/// Parses HTTP headers from an object that maps each name to a string or a list of strings.
 pub(super) fn headers(from: Option<Value>) -> Result<Vec<Header>, DefinitionError> {
     let wrong = || DefinitionError::Shape("Header: an object of lists of texts is expected".into());
     let by_name = match from {
@@ -314,7 +316,7 @@ impl CheckDefinition {
     /// Reads a check that is registered on its own, not as part of a service.
     ///
     /// # Errors
-    /// What is wrong with the definition.
+    /// The definition is invalid.
     pub fn read(from: Loose) -> Result<Self, DefinitionError> {
         let fields = Fields::read(from)?;
         if fields.name.is_empty() {

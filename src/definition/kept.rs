@@ -16,12 +16,12 @@ use crate::types::{Check, Health, Loose, Service};
 pub struct KeptCheck {
     /// The check, with the state that it had when it was registered.
     pub check: Check,
-    /// How it is run; `None` for a check without a definition, such as the one that marks
-    /// maintenance mode.
+    /// How the check is run; `None` for a check that is never run, such as the maintenance mode
+    /// marker.
     pub definition: Option<CheckDefinition>,
 }
 
-/// The content of a service's file.
+/// Serializes a service for its file in the data directory.
 pub fn keep_service(service: &Service) -> Value {
     let object = |text: &str| serde_json::from_str(text).unwrap_or_else(|_empty| json!({}));
     let tagged = service.tagged_addresses.iter().map(|(name, tagged)| {
@@ -71,7 +71,7 @@ pub fn read_service(content: Value) -> Result<Service, DefinitionError> {
     Ok(service)
 }
 
-/// The content of a check's file.
+/// Serializes a check for its file in the data directory.
 pub fn keep_check(check: &Check, definition: Option<&CheckDefinition>) -> Value {
     json!({
         "Check": {

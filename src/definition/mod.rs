@@ -1,7 +1,7 @@
-//! Definitions of services, checks and watches, as clients send them and as configuration files
-//! contain them: parses, completes and validates them.
+//! Parses and validates definitions of services, checks and watches from API requests and
+//! configuration files, and fills in defaults.
 //!
-//! Pure functions. Fields, defaults and error texts are the same as Consul's. Field names may be
+//! Pure functions. Fields, defaults and error messages are the same as Consul's. Field names may be
 //! written in any case and with or without underscores: `ServiceID`, `service_id`. An unknown field
 //! is an error, because ignoring it would hide a typing mistake.
 
@@ -21,7 +21,7 @@ pub use watch::{Handler, Question, Seen, WatchDefinition, Watched};
 
 use crate::types::{Loose, LooseError};
 
-/// Why a definition is rejected. The texts are Consul's, where Consul has one.
+/// Why a definition is rejected. Messages match Consul's where it has an equivalent error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DefinitionError {
     /// A field has a value of the wrong type, or is unknown.
@@ -44,7 +44,7 @@ impl DefinitionError {
     }
 }
 
-/// Refuses the first field that the parser did not consume, because it is unknown.
+/// Fails if the object still has a field that the parser did not consume, i.e. an unknown field.
 fn nothing_left(object: &Loose) -> Result<(), DefinitionError> {
     match object.left().next() {
         None => Ok(()),

@@ -13,7 +13,7 @@ pub enum Probe {
     Tcp {
         /// Host and port.
         address: String,
-        /// Do a TLS handshake too.
+        /// If set, a TLS handshake must succeed too.
         tls: Option<ProbeTls>,
     },
     /// Whether a UDP datagram is refused.
@@ -21,7 +21,7 @@ pub enum Probe {
         /// Host and port.
         address: String,
     },
-    /// The answer of the gRPC health checking protocol.
+    /// The status reported through the gRPC health checking protocol.
     Grpc {
         /// Host and port, optionally followed by a slash and the name of a gRPC service.
         target: String,
@@ -39,7 +39,7 @@ pub enum Probe {
     Alias {
         /// The node's name; empty for this node.
         node: String,
-        /// The service's id; empty for the checks of the node alone.
+        /// The service's id; empty to mirror only the node-level checks.
         service: String,
     },
     /// The exit code of a program.
@@ -76,7 +76,7 @@ pub struct HttpProbe {
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: String,
-    /// Take a redirect as the response instead of following it.
+    /// Whether a redirect is treated as the final response instead of being followed.
     pub keeps_redirects: bool,
     /// How the server's certificate is checked.
     pub tls: ProbeTls,
@@ -108,7 +108,7 @@ impl Probe {
         }
     }
 
-    /// Whether it runs a program.
+    /// Whether the check runs an external program.
     pub const fn is_script(&self) -> bool {
         matches!(self, Self::Script { .. } | Self::Docker { .. })
     }

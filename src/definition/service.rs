@@ -9,13 +9,13 @@ use super::check::Fields;
 use super::{CheckDefinition, DefinitionError, nothing_left};
 use crate::types::{Locality, Loose, LooseError, Service, ServiceAddress, Weights};
 
-/// The most metadata entries of a service, as in Consul.
+/// Maximum number of metadata entries of a service, as in Consul.
 const META_MAX: usize = 64;
-/// The longest name of a metadata entry, in bytes.
+/// Maximum length of a metadata key, in bytes.
 const META_NAME_MAX: usize = 128;
-/// The longest value of a metadata entry, in bytes.
+/// Maximum length of a metadata value, in bytes.
 const META_VALUE_MAX: usize = 512;
-/// The largest weight: the field of an SRV record has 16 bits.
+/// Maximum weight, because the weight field of an SRV record has 16 bits.
 const WEIGHT_MAX: i64 = 65_535;
 
 /// A service and its checks.
@@ -23,9 +23,9 @@ const WEIGHT_MAX: i64 = 65_535;
 pub struct ServiceDefinition {
     /// The service as it is written to the catalogue.
     pub service: Service,
-    /// Its checks; each has an id.
+    /// The service's checks. Missing check ids have been generated.
     pub checks: Vec<CheckDefinition>,
-    /// The definition asks for a sidecar proxy, which Quorate doesn't have.
+    /// Whether the definition requests a sidecar proxy, which Quorate doesn't support.
     pub wants_sidecar: bool,
 }
 
@@ -33,7 +33,7 @@ impl ServiceDefinition {
     /// Parses and validates a service.
     ///
     /// # Errors
-    /// What is wrong with the definition.
+    /// The definition is invalid.
     pub fn read(mut from: Loose) -> Result<Self, DefinitionError> {
         let one = from.object("Check")?.map(Fields::read).transpose()?;
         let more = from.objects("Checks")?.into_iter().map(Fields::read);
@@ -59,8 +59,8 @@ impl ServiceDefinition {
     }
 }
 
-/// Takes all fields of a service except its name and checks out of an object; also returns whether
-/// it asks for a sidecar proxy.
+/// Consumes all service fields of an object except the name and checks. Also returns whether the
+/// service requests a sidecar proxy.
 pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), DefinitionError> {
     let id = from.text("ID")?;
     let (connect, wants_sidecar) = connect(from)?;
@@ -80,8 +80,8 @@ pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), De
         connect,
         locality: locality(from)?,
     };
-    // The token is ignored, because there are no ACLs. Namespaces and partitions are refused where
-    // they are asked for.
+    // The token is ignored, because there are no ACLs. Namespace and partition fields are not
+    // consumed, so definitions that set them are rejected.
     drop(from.take("Token"));
     add_tagged_addresses(&mut service);
     Ok((service, wants_sidecar))
@@ -96,7 +96,7 @@ fn as_text(value: Option<Value>) -> String {
     }
 }
 
-/// The service mesh settings that are stored, and whether they ask for a sidecar proxy.
+/// Returns the service mesh settings to store, as JSON, and whether they request a sidecar proxy.
 fn connect(from: &mut Loose) -> Result<(String, bool), LooseError> {
     let Some(mut connect) = from.object("Connect")? else {
         return Ok((String::new(), false));
@@ -124,8 +124,8 @@ fn tagged_addresses(from: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>
     Ok(addresses)
 }
 
-/// If the address is an IP address, it is also stored under the tags for its address family, as in
-/// Consul.
+/// If the service's address is an IP address, uses it as the default for the tagged addresses of
+/// its family, such as `lan_ipv4` and `wan_ipv4`. Consul does the same.
 fn add_tagged_addresses(service: &mut Service) {
     let names = match service.address.parse() {
         Ok(IpAddr::V4(_)) => ["lan_ipv4", "wan_ipv4"],
@@ -241,7 +241,7 @@ fn validate_meta(meta: &BTreeMap<String, String>) -> Result<(), String> {
     Ok(())
 }
 
-/// Validates the checks of a service, and gives an id and a name to those without one.
+/// Validates the checks of a service, and generates missing check ids and names.
 fn complete(
     service: &Service,
     checks: Vec<Fields>,

@@ -1,5 +1,5 @@
-//! Watches: what is watched in the cluster, and which handler is called when it changes. Used by
-//! the command `watch` and by `watches` in files. Types, fields and texts are Consul's.
+//! Watch definitions: what to watch in the cluster, and which handler to call on a change. Used by
+//! the `watch` command and the `watches` setting. Types, fields and error messages match Consul's.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::probe::{HttpProbe, ProbeTls};
 use super::{DefinitionError, nothing_left};
 use crate::types::Loose;
 
-/// The default time limit of an HTTP handler.
+/// The default timeout of an HTTP handler.
 const HANDLER_WITHIN: Duration = Duration::from_secs(10);
 
 /// What to watch, as written by the user. Which fields are used depends on the type.
@@ -28,31 +28,31 @@ pub struct Watched {
     pub tags: Vec<String>,
     /// Only instances whose checks pass.
     pub passing_only: bool,
-    /// The state of checks.
+    /// Only checks in this state.
     pub state: String,
-    /// The name of the events.
+    /// Only events with this name.
     pub name: String,
     /// A filter expression that each element must match.
     pub filter: String,
-    /// Whether any server may answer.
+    /// Whether stale reads from any server are allowed.
     pub is_stale: bool,
-    /// The datacenter to ask; empty for the agent's own.
+    /// The datacenter to query; empty for the agent's own.
     pub datacenter: String,
 }
 
-/// A query to the API, without its index.
+/// The API request that a watch repeats, without the `index` parameter for blocking.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     /// The endpoint.
     pub path: &'static str,
-    /// The rest of the path.
+    /// The path after the endpoint, such as a key or a service name.
     pub rest: String,
-    /// The parameters; one with an empty value is sent without `=`.
+    /// The query parameters. A parameter with an empty value is sent without `=`.
     pub params: Vec<(&'static str, String)>,
 }
 
 impl Watched {
-    /// The query whose answer is watched.
+    /// Builds the API request for this watch.
     ///
     /// # Errors
     /// A field is missing, or the type is unknown.
@@ -110,8 +110,8 @@ impl Watched {
         params
     }
 
-    /// The answer in the form that handlers get: a single key as an object instead of a list, and
-    /// no keys as an empty list.
+    /// Converts a response to the form that handlers expect. A `key` watch gets an object instead
+    /// of a list, and a `keyprefix` watch without matches gets an empty list instead of null.
     fn shape(&self, answer: Value) -> Value {
         match (self.kind.as_str(), answer) {
             ("key", Value::Array(mut keys)) => keys.pop().unwrap_or(Value::Null),
@@ -121,7 +121,7 @@ impl Watched {
     }
 }
 
-/// The latest answer of a watch.
+/// The latest response of a watch.
 #[derive(Debug, Default)]
 pub struct Seen {
     index: u64,
@@ -129,13 +129,13 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// The index for the next query, which waits for a newer one; 0 for the first query.
+    /// The index to pass to the next blocking query; 0 for the first query.
     pub const fn index(&self) -> u64 {
         self.index
     }
 
-    /// Stores an answer with its index. Returns what the handler gets, or `None` if only the index
-    /// has changed.
+    /// Records a response and its index. Returns the handler's input, or `None` if the content is
+    /// unchanged.
     pub fn news(&mut self, watched: &Watched, index: u64, answer: Value) -> Option<Value> {
         if self.answer.is_some() && index == self.index {
             return None;
@@ -158,7 +158,7 @@ impl Seen {
     }
 }
 
-/// The events after the one with a known index; all events if that one is no longer in the list.
+/// Returns the events after the event with index `known`, or all events if it is no longer listed.
 fn since(known: u64, events: Value) -> Value {
     let Value::Array(events) = events else {
         return events;
@@ -171,22 +171,22 @@ fn since(known: u64, events: Value) -> Value {
     events.into_iter().skip(past).collect()
 }
 
-/// The index of an event: both halves of its id, combined by exclusive or.
+/// The index of an event: the XOR of the two halves of its id.
 fn index_of(id: &str) -> Option<u64> {
     let bits = u128::from_str_radix(&id.replace('-', ""), 16).ok()?;
     u64::try_from((bits >> 64) ^ (bits & u128::from(u64::MAX))).ok()
 }
 
-/// What is called when the answer changes.
+/// What is called when the response changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Handler {
-    /// A program and its arguments; it gets the answer as JSON on standard input.
+    /// A program and its arguments; it gets the response as JSON on standard input.
     Program(Vec<String>),
-    /// A URL that gets the answer as JSON.
+    /// A URL that gets the response as JSON.
     Http {
         /// The request.
         request: HttpProbe,
-        /// How long it may take.
+        /// The request timeout.
         within: Duration,
     },
 }
@@ -196,15 +196,15 @@ pub enum Handler {
 pub struct WatchDefinition {
     /// What is watched.
     pub watched: Watched,
-    /// What is called when it changes.
+    /// The handler to call on a change.
     pub handler: Handler,
 }
 
 impl WatchDefinition {
-    /// Parses a block.
+    /// Parses one entry of the `watches` setting.
     ///
     /// # Errors
-    /// What is missing or wrong in it, in Consul's words where Consul has an error for it.
+    /// A field is missing or invalid. Messages match Consul's where it has an equivalent error.
     pub fn read(mut from: Loose) -> Result<Self, DefinitionError> {
         // Ignored, because there are no ACLs.
         drop(from.text("token")?);

@@ -1,15 +1,14 @@
-//! Parses a name in the agent's domain into what it asks for.
+//! Parses a name in the agent's domain into the node, service or address to look up.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The label that stands between what is asked for and the datacenter, as `node` in
-/// `web1.node.dc1.consul`. Consul's other kinds are listed too, although there are no records under
-/// them, so that `web.query.consul` isn't parsed as something else.
+/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`. Consul's
+/// unsupported kinds are listed too, so that `web.query.consul` isn't parsed as something else.
 const KINDS: &[&str] = &[
     "service", "node", "addr", "query", "connect", "virtual", "ingress",
 ];
 
-/// What a name asks for.
+/// What a queried name refers to.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Asked {
     /// A node.
@@ -21,17 +20,17 @@ pub(super) enum Asked {
         /// Only instances with this tag.
         tag: Option<String>,
     },
-    /// The IP address that the name itself spells out.
+    /// An IP address encoded in the name, as in `7f000001.addr.consul`.
     Address(IpAddr),
     /// A name that doesn't exist.
     Nothing,
 }
 
-/// Parses the labels in front of the domain, which are in lower case. `datacenter` is the agent's
-/// own; names in other datacenters don't exist here.
+/// Parses the lowercase labels that precede the domain. `datacenter` is the agent's datacenter;
+/// names in any other are treated as nonexistent.
 pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Asked {
     let is_kind = |label: &str| KINDS.contains(&label);
-    // An SRV question in the form of RFC 2782 needs no label `service`: `_web._tcp.consul`.
+    // RFC 2782 style SRV queries may omit the `service` label, as in `_web._tcp.consul`.
     let is_bare = |label: &str| is_srv && label.starts_with('_');
     let at = labels
         .iter()
@@ -54,7 +53,8 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Asked {
     }
 }
 
-/// Whether the labels after the kind name this datacenter: `dc1`, `dc1.dc`, or no label at all.
+/// Whether the labels after `service` or `node` select the local datacenter: `dc1`, `dc1.dc`, or no
+/// label at all.
 fn is_in(place: &[String], datacenter: &str) -> bool {
     match place {
         [] => true,

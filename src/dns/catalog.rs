@@ -7,21 +7,20 @@ use futures_util::future::BoxFuture;
 
 use crate::state::{Answer, Query};
 
-/// An answer of the catalogue, with its age.
+/// The result of a catalogue query, with its staleness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
-    /// The answer.
+    /// The query result.
     pub answer: Arc<Answer>,
     /// Time since the server that answered last heard from the leader.
     pub age: Duration,
 }
 
-/// The catalogue, as the agent queries it.
+/// Read access to the catalogue.
 pub trait Catalog: Send + Sync + 'static {
-    /// Answers a query: any server may answer if `is_stale` is set, otherwise only the leader. The
-    /// error says why there is no answer.
+    /// Runs a query on any server if `is_stale` is set, otherwise on the leader.
     fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>>;
 
-    /// The wall clock, in milliseconds since 1970.
+    /// The wall clock, in milliseconds since the Unix epoch.
     fn now_ms(&self) -> u64;
 }

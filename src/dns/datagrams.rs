@@ -1,9 +1,9 @@
-//! The UDP socket of the DNS server. Each answer is sent from the address that received the
-//! question.
+//! The UDP socket of the DNS server. Each response is sent from the address that received the
+//! query.
 //!
-//! A socket bound to all addresses would send from the address of the outgoing route, and resolvers
-//! drop an answer that comes from another address than the one they asked. So the kernel reports
-//! the destination address of each question (`IP_PKTINFO`), and the answer names it as its source.
+//! A socket bound to a wildcard address would send from the address of the outgoing route, and
+//! resolvers drop responses from an address that they didn't query. So we get each query's
+//! destination address from the kernel (`IP_PKTINFO`) and use it as the source of the response.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -21,7 +21,7 @@ use tokio::net::UdpSocket;
 #[derive(Debug)]
 pub(super) struct Datagrams {
     socket: UdpSocket,
-    /// Whether it is bound to all addresses (`0.0.0.0` or `::`).
+    /// Whether the socket is bound to all addresses (`0.0.0.0` or `::`).
     is_open: bool,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Way {
     own: Option<Own>,
 }
 
-/// A local address, in the form in which the kernel reports and takes it.
+/// A local address, in the kernel's packet info format.
 #[derive(Clone, Copy)]
 enum Own {
     V4(in_pktinfo),
@@ -55,7 +55,8 @@ impl Datagrams {
         Ok(Self { socket, is_open })
     }
 
-    /// Receives the next datagram: its length, cut to the size of the buffer, and how to answer it.
+    /// Receives a datagram, truncating it to fit the buffer. Returns its length and the addresses
+    /// for the response.
     ///
     /// # Errors
     /// The operating system's error.
@@ -71,7 +72,7 @@ impl Datagrams {
         self.socket.async_io(Interest::READABLE, receive).await
     }
 
-    /// Sends an answer.
+    /// Sends a response.
     ///
     /// # Errors
     /// The operating system's error.
@@ -100,8 +101,8 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Way)> {
     let received = recvmsg::<SockaddrStorage>(socket, &mut parts, Some(&mut space), flags)?;
     let client = received.address.as_ref().and_then(client);
     let client = client.ok_or_else(|| io::Error::other("a datagram without a sender"))?;
-    // The interface is left out: the answer may leave through another one than the question came in
-    // by.
+    // Clear the interface index, because the response may have to leave through a different
+    // interface than the query arrived on.
     let own = received.cmsgs()?.find_map(|message| match message {
         ControlMessageOwned::Ipv4PacketInfo(own) => Some(Own::V4(in_pktinfo {
             ipi_ifindex: 0,

@@ -1,4 +1,4 @@
-//! Encodes an answer, and leaves out the records that don't fit.
+//! Encodes a response, and leaves out the records that don't fit.
 
 use std::collections::HashSet;
 
@@ -10,21 +10,21 @@ use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder, NameEncodi
 use super::Transport;
 use crate::config::DnsConfig;
 
-/// The largest answer over UDP for a client that states no size by EDNS, in bytes (RFC 1035,
+/// Maximum size of a UDP response, in bytes, if the client advertises no EDNS size (RFC 1035,
 /// 4.2.1).
 const UDP_BYTES: u16 = 512;
-/// The largest datagram: 65,535 bytes less the largest IP header and the UDP header.
+/// Maximum UDP payload: 65,535 bytes minus the largest IP header and the UDP header.
 const UDP_BYTES_MAX: u16 = 65_535 - 68;
-/// The most answers over UDP for a client without EDNS, whatever the setting says. The same number
-/// as in Consul.
+/// Maximum number of answer records over UDP for a client without EDNS, even if `udp_answer_limit`
+/// is higher. Matches Consul.
 const UDP_ANSWERS_MAX: usize = 8;
 /// The size of the smallest record, in bytes: a pointer to the name, type, class, TTL, length and
 /// an IPv4 address.
 const RECORD_BYTES_MIN: usize = 16;
-/// The TC bit, in the third byte of the header: the answer is truncated.
+/// The TC bit, in the third byte of the header: the response is truncated.
 const IS_TRUNCATED: u8 = 0b10;
 
-/// How much an answer may hold.
+/// Limits on the size of a response and on its number of answer records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Room {
     pub(super) bytes: u16,
@@ -32,7 +32,7 @@ pub(super) struct Room {
 }
 
 impl Room {
-    /// The limits for this client. `payload` is the size that it stated by EDNS.
+    /// The limits for one client. `payload` is the EDNS payload size that the client advertised.
     pub(super) fn new(transport: Transport, payload: Option<u16>, settings: &DnsConfig) -> Self {
         let bytes = match transport {
             Transport::Tcp => u16::MAX,
@@ -47,8 +47,8 @@ impl Room {
     }
 }
 
-/// Encodes an answer with as many records as fit. The first record is sent whatever its size, as
-/// Consul does: many clients accept more than they state.
+/// Encodes a response with as many records as fit. The first record is sent whatever its size, as
+/// Consul does: many clients accept more than they advertise.
 ///
 /// # Errors
 /// A record that cannot be encoded.
@@ -76,7 +76,7 @@ pub(super) fn write(
     Ok(written)
 }
 
-/// Searches for the largest number of answers that fits, and drops the others.
+/// Finds the largest number of answer records that fits by binary search, and drops the rest.
 fn write_part(
     message: &mut Message,
     bytes: u16,
@@ -85,7 +85,7 @@ fn write_part(
     message.authorities.clear();
     let answers = std::mem::take(&mut message.answers);
     let mut additionals = std::mem::take(&mut message.additionals);
-    // The metadata of nodes must not displace answers.
+    // Drop node metadata first, so that it doesn't take space from answer records.
     additionals.retain(|record| !matches!(record.data, RData::TXT(_)));
     let keep = |message: &mut Message, count: usize| {
         message.answers = answers.iter().take(count).cloned().collect();
@@ -129,14 +129,14 @@ fn encode(
     Ok(Some(bytes).filter(|_| is_whole))
 }
 
-/// Removes the additional records that belong to dropped answers.
+/// Removes the additional records that no remaining answer record refers to.
 fn drop_unneeded(message: &mut Message) {
     let mut needed: HashSet<Name> = HashSet::new();
     for record in message.answers.iter().chain(&message.additionals) {
         match &record.data {
             RData::SRV(data) => needed.insert(data.target.clone()),
             RData::NS(data) => needed.insert(data.0.clone()),
-            // The target is an alias, so the address of the name behind it is needed too.
+            // The target is an alias, so keep the address of its canonical name too.
             RData::CNAME(data) if needed.contains(&record.name) => needed.insert(data.0.clone()),
             _ => false,
         };

@@ -1,5 +1,5 @@
-//! Finds the records for names in the domain. Host names that services have for an address may be
-//! resolved by other name servers.
+//! Finds the records for names in the agent's domain. If a service's address is a host name outside
+//! the domain, it is resolved through the recursors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,14 +18,13 @@ use crate::state::{Answer, Instance, Query};
 
 /// The name of the service under which the servers are registered.
 const SERVERS: &str = "consul";
-/// The most host names that are resolved for one answer.
+/// Maximum number of host names that are resolved for one response.
 const HOSTS_MAX: usize = 8;
-/// The most aliases in the domain that are followed one after the other. The same number as in
-/// Consul.
+/// Maximum length of a CNAME chain that is followed within the domain. Matches Consul.
 const STEPS_MAX: u8 = 3;
 
 impl Responder {
-    /// The answer to a question about a name in the domain.
+    /// The response to a query about a name in the domain.
     pub(super) async fn answer(
         &self,
         question: &Question<'_>,
@@ -44,8 +43,7 @@ impl Responder {
         }
     }
 
-    /// The SOA record or the name servers. Both are answered even if no server of the cluster can
-    /// be reached.
+    /// Answers an SOA or NS query. Succeeds even if no server of the cluster is reachable.
     async fn authority(&self, question: &Question<'_>) -> Records {
         let answer = self.instances(SERVERS).await.ok();
         let servers = answer.as_deref().map(|answer| self.served(answer, None));
@@ -108,7 +106,7 @@ impl Responder {
         self.find(Query::Instances { service }).await
     }
 
-    /// The instances to answer with, in random order.
+    /// The healthy instances that match `tag`, in random order.
     fn served<'a>(&self, answer: &'a Answer, tag: Option<&str>) -> Vec<&'a Instance> {
         let Answer::Instances(instances) = answer else {
             return Vec::new();
@@ -120,7 +118,7 @@ impl Responder {
         served
     }
 
-    /// Queries the catalogue; asks the leader if a stale answer is too old.
+    /// Queries the catalogue. Retries on the leader if the result is older than `max_stale`.
     pub(super) async fn find(&self, query: Query) -> Result<Arc<Answer>, ResponseCode> {
         let is_stale = self.settings.allow_stale;
         let mut found = self.catalog.find(query.clone(), is_stale).await;
@@ -136,7 +134,7 @@ impl Responder {
         }
     }
 
-    /// Adds the addresses of the host names in an answer.
+    /// Resolves the host names in `records`, and adds their address records.
     async fn follow(&self, records: &mut Records, kind: RecordType) {
         let ttl = records.answers.first().map_or(0, |record| record.ttl);
         let hosts = std::mem::take(&mut records.hosts)

@@ -1,9 +1,10 @@
-//! The DNS server: answers questions about nodes and services over UDP and TCP.
+//! The DNS server: answers queries about nodes and services over UDP and TCP.
 //!
-//! Three modules are pure functions: `asked` parses the name, `records` makes the records, `fit`
-//! cuts the answer to the size that the client accepts. `responder` and `lookup` combine them with
-//! the catalogue; `udp`, `tcp` and `recursors` own the sockets. Names, records and response codes
-//! are the same as Consul's, so that resolvers, load balancers and scripts work unchanged.
+//! Three modules are pure functions: `target` parses the name, `records` makes the records,
+//! `encode` truncates the response to the size that the client accepts. `responder` and `lookup`
+//! combine them with the catalogue; `udp`, `tcp` and `recursors` own the sockets. Names, records
+//! and response codes are the same as Consul's, so that resolvers, load balancers and scripts work
+//! unchanged.
 
 mod asked;
 mod catalog;
@@ -27,19 +28,18 @@ pub use ports::{DnsError, Ports};
 
 use tokio::task::JoinError;
 
-/// The longest question that is read, in bytes. A name has at most 255 bytes and the EDNS options
-/// are short, so no real question comes near it.
+/// Maximum size of a query, in bytes. A name has at most 255 bytes and EDNS options are short, so
+/// real queries are much smaller.
 const QUESTION_BYTES_MAX: usize = 4_096;
 
-/// The transport that a question came over.
+/// The transport that a query came over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transport {
     Udp,
     Tcp,
 }
 
-/// Propagates the panic of a task that answered a question. That ends the agent, which must not
-/// keep running half broken.
+/// Propagates the panic of a DNS task, so that the agent exits instead of running half broken.
 fn pass_panic_on(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()

@@ -17,7 +17,8 @@ use crate::config::DnsConfig;
 use crate::host::why_not_bound;
 use crate::types::Datacenter;
 
-/// How often port 0 is tried: the port that the kernel picks for TCP may be taken for UDP.
+/// Maximum number of retries when binding port 0. The port that the kernel picks for TCP may be in
+/// use for UDP.
 const TRIES: usize = 16;
 
 /// Why the DNS server cannot start.
@@ -34,7 +35,7 @@ pub enum DnsError {
         /// The operating system's error.
         source: io::Error,
     },
-    /// The names would be longer than DNS allows.
+    /// The domain and datacenter would produce names longer than DNS allows.
     #[error(
         "names of datacenter {datacenter} in domain {domain} are too long for DNS: a part has at \
          most 63 bytes, and all of it 255; choose shorter ones, or no DNS with -dns-port=-1"
@@ -94,17 +95,17 @@ impl Ports {
         Ok(ports)
     }
 
-    /// The addresses that it listens on, with the actual ports.
+    /// The listen addresses, with the ports that were actually bound.
     pub fn addrs(&self) -> &[SocketAddr] {
         &self.addrs
     }
 
-    /// Answers questions until `stop` completes. Questions that are waiting then get no answer, and
-    /// their clients ask another agent. Settings from `reloads` apply to later questions, except
-    /// addresses and domains.
+    /// Serves queries until `stop` completes. Queries still pending then are dropped, and their
+    /// clients retry with another agent. Settings from `reloads` apply to later queries, except
+    /// that listen addresses and domains cannot change.
     ///
     /// # Panics
-    /// If an answer panics.
+    /// If handling a query panics.
     ///
     /// # Cancel safety
     /// Dropping the future closes all sockets.
@@ -140,7 +141,7 @@ impl Ports {
     }
 }
 
-/// Binds the same port number for UDP and TCP, also if the kernel picks it.
+/// Binds the same port number for UDP and TCP, even if the kernel picks it.
 async fn bind(addr: SocketAddr) -> io::Result<(Datagrams, TcpListener, SocketAddr)> {
     let mut tries = 0;
     loop {

@@ -1,5 +1,5 @@
-//! Makes DNS records from what the catalogue knows. Pure functions; the caller decides the order of
-//! the instances.
+//! Builds DNS records from catalogue entries. Pure functions; the caller decides the order of the
+//! instances.
 
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
@@ -12,41 +12,41 @@ use super::zone::{Zone, host_name};
 use crate::state::{Instance, NodeInfo};
 use crate::types::Health;
 
-/// The longest string in a TXT record, in bytes; a longer text continues in the next string.
+/// Maximum length of one string in a TXT record, in bytes. Longer values are split.
 const TEXT_BYTES_MAX: usize = 255;
 
-/// The most name servers in an answer; any server of the cluster can answer. The same number as in
-/// Consul.
+/// Maximum number of NS records in a response, as in Consul. A few are enough, because every server
+/// can answer any query.
 const NAME_SERVERS_MAX: usize = 3;
 
-/// A question, and the settings that its records depend on.
+/// A query, and the settings that its records depend on.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Question<'a> {
     /// The domain that the name is in.
     pub(super) zone: &'a Zone,
-    /// The name as the client wrote it: answers repeat its upper and lower case.
+    /// The queried name in its original case, which the response preserves.
     pub(super) name: &'a Name,
-    /// The type of record asked for.
+    /// The requested record type.
     pub(super) kind: RecordType,
     /// The TTL of the records, in seconds.
     pub(super) ttl: u32,
-    /// The most answers that the caller can use.
+    /// Maximum number of answer records to build.
     pub(super) most: usize,
     /// Whether the metadata of nodes is added as additional records.
     pub(super) adds_metadata: bool,
 }
 
-/// The records that answer a question.
+/// The records that answer a query.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     pub(super) answers: Vec<Record>,
     pub(super) authorities: Vec<Record>,
     pub(super) additionals: Vec<Record>,
-    /// Host names in the records; the answer should hold their addresses as well.
+    /// Host names in these records that the caller still has to resolve and add to the response.
     pub(super) hosts: Vec<Name>,
 }
 
-/// Where an instance or a node is reached.
+/// The address of an instance or a node: an IP address or a host name.
 enum Place<'a> {
     Address(IpAddr),
     Host(&'a str),
@@ -57,7 +57,7 @@ impl<'a> Place<'a> {
         text.parse().map_or(Self::Host(text), Self::Address)
     }
 
-    /// Where an instance is reached: at its own address if it has one, otherwise at its node's.
+    /// The instance's own address if it has one, otherwise its node's address.
     fn of(instance: &'a Instance, asked: &Name) -> Self {
         let node = Self::read(&instance.node.info.address);
         let own = instance.service.service.address.as_str();
@@ -65,13 +65,14 @@ impl<'a> Place<'a> {
             return node;
         }
         let own = Self::read(own);
-        // A service whose address is its own DNS name would be an alias of itself.
+        // If the service's address is the queried name, use the node's address to avoid a CNAME
+        // loop.
         let is_circle = matches!(own, Self::Host(host) if host_name(host).as_ref() == Some(asked));
         if is_circle { node } else { own }
     }
 }
 
-/// Whether an instance is in the answer.
+/// Whether an instance is healthy enough to be returned and has the requested tag.
 pub(super) fn is_served(instance: &Instance, tag: Option<&str>, only_passing: bool) -> bool {
     let is_well = match instance.health() {
         Health::Passing => true,
@@ -82,8 +83,8 @@ pub(super) fn is_served(instance: &Instance, tag: Option<&str>, only_passing: bo
     is_well && tag.is_none_or(|tag| tags.any(|own| own.eq_ignore_ascii_case(tag)))
 }
 
-/// The TTL of answers about a service: the one set for its name, or else for the longest pattern
-/// that matches it.
+/// The TTL for a service's records. An exact name match wins, then the longest matching wildcard
+/// pattern, such as `web*`.
 pub(super) fn ttl(times: &BTreeMap<String, Duration>, service: &str) -> Duration {
     let fit = |pattern: &str| match pattern.strip_suffix('*') {
         Some(begin) => {
@@ -108,8 +109,8 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
     }
 }
 
-/// Each address once. A host name (CNAME) is given only if there is no address: a name must not
-/// have a CNAME record together with others.
+/// Builds one record per distinct IP address. Falls back to a CNAME only if there are none, because
+/// a CNAME must not coexist with other records for the same name.
 fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let mut seen = HashSet::new();
@@ -181,7 +182,7 @@ fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
     records
 }
 
-/// The weight of an instance. An SRV record has 16 bits for it, a registration allows more.
+/// The SRV weight of an instance, capped at 16 bits. The catalogue can hold larger weights.
 fn weight(instance: &Instance) -> u16 {
     let weights = instance.service.service.weights;
     let weight = match instance.health() {
@@ -247,7 +248,7 @@ fn text(name: &str, value: &str) -> String {
     format!("{}{inner}{}={value}", space(before), space(after))
 }
 
-/// The address record for a name that spells out an IP address.
+/// The address record for a name that encodes an IP address.
 pub(super) fn of_address(address: IpAddr, question: &Question<'_>) -> Records {
     let mut records = Records::default();
     if is_wanted(question.kind, address) {
@@ -257,7 +258,7 @@ pub(super) fn of_address(address: IpAddr, question: &Question<'_>) -> Records {
     records
 }
 
-/// The first servers as name servers of the domain, with their addresses.
+/// Builds NS and address records for the first [`NAME_SERVERS_MAX`] usable servers.
 pub(super) fn name_servers(servers: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     for server in servers {

@@ -1,4 +1,4 @@
-//! Forwards questions about names outside the domain to other name servers (`recursors`).
+//! Forwards queries about names outside the domain to other name servers (`recursors`).
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -16,24 +16,24 @@ use super::{Transport, tcp};
 use crate::config::{DnsConfig, RecursorStrategy};
 use crate::host::descriptor_share;
 
-/// The most questions that are forwarded at the same time, each on its own socket; further ones
-/// wait. Never more than a twelfth of the file descriptors. The value is an estimate, far above the
-/// questions of one second; it should be reached only if a name server hangs.
+/// Maximum number of queries forwarded concurrently; further queries wait. Each uses a socket, so
+/// the limit is also capped at a twelfth of the file descriptors. The value is an estimate, far
+/// above one second's worth of queries, and should be reached only if a recursor hangs.
 const ASKED_MAX: usize = 256;
 /// Length of a DNS header, in bytes.
 const HEADER_BYTES: usize = 12;
-/// The bits of the response code, in the fourth byte of the header. The two codes below count as
-/// answers.
+/// Mask for the response code in the fourth byte of the header. Any code except the two below
+/// causes the next recursor to be tried.
 const CODE: u8 = 0b1111;
 const NO_ERROR: u8 = 0;
 const NO_SUCH_NAME: u8 = 3;
 
-/// The other name servers.
+/// The upstream name servers.
 #[derive(Debug)]
 pub(super) struct Recursors {
     addrs: Vec<SocketAddr>,
     strategy: RecursorStrategy,
-    /// The time limit for each name server.
+    /// The timeout for each name server.
     patience: Duration,
     slots: Semaphore,
 }
@@ -52,8 +52,8 @@ impl Recursors {
         self.addrs.is_empty()
     }
 
-    /// Forwards a question to one name server after the other until one has an answer. The answer
-    /// is returned byte for byte, except for the message ID.
+    /// Forwards a query to each recursor in turn until one returns NOERROR or NXDOMAIN. That
+    /// response is returned unchanged, except for the message ID.
     pub(super) async fn ask(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let _slot = self.slots.acquire().await.ok()?;
         let mut order = self.addrs.clone();
@@ -93,8 +93,8 @@ fn is_usable(answer: &[u8]) -> bool {
     matches!(code, Some(NO_ERROR | NO_SUCH_NAME))
 }
 
-/// Sends the question with a new random ID, so that a client that knows the ID of its own question
-/// cannot forge the answer.
+/// Sends the query with a new random ID, so that a client that knows the ID of its own query cannot
+/// forge the response.
 async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
     let own = with_number(question, rand::random());
     let answer = match transport {
@@ -141,8 +141,8 @@ fn with_number(message: &[u8], number: [u8; 2]) -> Vec<u8> {
     number.into_iter().chain(rest).collect()
 }
 
-/// Whether a message answers a question. A name server that could not parse the question may leave
-/// it out of its answer.
+/// Whether `answer` is the response to `question`. An error response may omit the question section,
+/// because the name server may have failed to parse it.
 fn is_answer(question: &[u8], answer: &[u8]) -> bool {
     let is_same = match (asked(question), asked(answer)) {
         (Some(question), Some(answer)) => question.eq_ignore_ascii_case(answer),
@@ -152,7 +152,7 @@ fn is_answer(question: &[u8], answer: &[u8]) -> bool {
     is_reply && question.get(..2) == answer.get(..2) && is_same
 }
 
-/// Name, type and class of the question in a message, as encoded.
+/// The raw question section of a message: name, type and class.
 fn asked(message: &[u8]) -> Option<&[u8]> {
     let rest = message.get(HEADER_BYTES..)?;
     let mut at = 0;

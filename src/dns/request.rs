@@ -1,4 +1,4 @@
-//! Decodes questions, and makes the header of answers.
+//! Decodes queries and builds response headers.
 
 use hickory_proto::op::{Edns, Message, Metadata, ResponseCode};
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
@@ -6,14 +6,14 @@ use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 /// What is wrong with a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// The message isn't a question. It gets no answer, or two servers could answer each other for
-    /// ever.
+    /// The message isn't a query. It is dropped, because otherwise two servers could respond to
+    /// each other forever.
     NoQuestion,
     /// The message is answered with this response code.
     Refused(ResponseCode),
 }
 
-/// Decodes a question. The counts in its header are checked first, because the decoder allocates
+/// Decodes a query. The counts in its header are checked first, because the decoder allocates
 /// memory for as many records as the header claims.
 pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
     let &[_, _, flags, _, q0, q1, a0, a1, n0, n1, r0, r1, ..] = packet else {
@@ -26,7 +26,7 @@ pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
         return Err(Fault::Refused(ResponseCode::NotImp));
     }
     let counts = [[q0, q1], [a0, a1], [n0, n1], [r0, r1]].map(u16::from_be_bytes);
-    // A zone transfer (IXFR) question has one authority record; EDNS and a signature are two
+    // A zone transfer (IXFR) query has one authority record; EDNS and a signature are two
     // additional records.
     if !matches!(counts, [1, 0, 0..=1, 0..=2]) {
         return Err(Fault::Refused(ResponseCode::FormErr));
@@ -34,13 +34,13 @@ pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
     Message::from_vec(packet).map_err(|_malformed| Fault::Refused(ResponseCode::FormErr))
 }
 
-/// Bits of the third byte of the header: QR (this is an answer), the opcode, and RD (recursion
+/// Bits of the third byte of the header: QR (this is a response), the opcode, and RD (recursion
 /// desired).
 const IS_ANSWER: u8 = 0b1000_0000;
 const OPERATION: u8 = 0b0111_1000;
 const RECURSION_DESIRED: u8 = 0b0000_0001;
 
-/// The answer to a question that isn't decoded: a header with a response code.
+/// Builds a header-only error response, without decoding the query.
 pub(super) fn refusal(packet: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     let &[id0, id1, flags, ..] = packet else {
         return None;
@@ -49,8 +49,8 @@ pub(super) fn refusal(packet: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     Some(vec![id0, id1, flags, code.low(), 0, 0, 0, 0, 0, 0, 0, 0])
 }
 
-/// An answer without records. It has an EDNS record if the question had one, since an answer
-/// without it means that the server doesn't know EDNS.
+/// Builds an empty response. It includes an EDNS record if the query did, because the client would
+/// otherwise conclude that the server doesn't support EDNS.
 pub(super) fn answer(request: &Message) -> Message {
     let mut answer = Message::response(request.metadata.id, request.metadata.op_code);
     answer.metadata = Metadata::response_from_request(&request.metadata);
@@ -59,7 +59,7 @@ pub(super) fn answer(request: &Message) -> Message {
         let mut edns = Edns::new();
         edns.set_max_payload(asked.max_payload());
         if let Some(EdnsOption::Subnet(subnet)) = asked.option(EdnsCode::Subnet) {
-            // Answers don't depend on the client's subnet; scope 0 tells caches so.
+            // Scope 0 tells caches that the response doesn't depend on the client's subnet.
             let mut subnet = *subnet;
             subnet.set_scope_prefix(0);
             edns.options_mut().insert(EdnsOption::Subnet(subnet));

@@ -1,4 +1,4 @@
-//! Answers a DNS message: finds the records and puts the answer together.
+//! Answers a DNS message: finds the records and puts the response together.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -20,7 +20,7 @@ use crate::config::DnsConfig;
 use crate::state::{Answer, Query};
 use crate::types::Datacenter;
 
-/// Answers questions.
+/// Answers queries.
 pub(super) struct Responder {
     pub(super) settings: DnsConfig,
     pub(super) datacenter: String,
@@ -48,7 +48,7 @@ impl Responder {
         }
     }
 
-    /// The answer to a message, or `None` if it must not be answered.
+    /// The response to a message, or `None` if it must not be answered.
     pub(super) async fn respond(&self, packet: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let request = match request::read(packet) {
             Ok(request) => request,
@@ -89,16 +89,16 @@ impl Responder {
         }
     }
 
-    /// The zone that a name is in, and the labels in front of it. If one domain lies inside the
-    /// other, the longer one counts.
+    /// Returns the zone that contains a name, and the labels that precede the zone's domain. If
+    /// both zones match, the more specific one wins.
     pub(super) fn zone(&self, name: &Name) -> Option<(&Zone, Vec<String>)> {
         let zones = self.zones.iter();
         let around = zones.filter_map(|zone| Some((zone, zone.labels(name)?)));
         around.min_by_key(|(_, labels)| labels.len())
     }
 
-    /// The answer with the records found. An answer without records holds the SOA record, which
-    /// says how long it may be cached (RFC 2308).
+    /// Builds the response from a lookup result. Negative responses include the SOA record, which
+    /// determines how long they may be cached (RFC 2308).
     fn compose(&self, request: &Message, found: Result<Records, ResponseCode>) -> Message {
         let mut answer = request::answer(request);
         answer.metadata.authoritative = true;
@@ -125,7 +125,7 @@ impl Responder {
         zone.soa(&self.settings.soa, self.catalog.now_ms())
     }
 
-    /// The name of an address; `None` if the question is for the recursors.
+    /// Handles a reverse lookup. Returns `None` if the query should go to the recursors instead.
     async fn reverse(
         &self,
         name: &Name,
@@ -164,7 +164,7 @@ impl Responder {
         }
     }
 
-    /// Forwards a question about a name outside the domain to the recursors.
+    /// Forwards a query about a name outside the domain to the recursors.
     async fn pass_on(
         &self,
         packet: &[u8],

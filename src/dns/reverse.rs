@@ -1,7 +1,7 @@
-//! The names of IP addresses, for PTR questions.
+//! The names of IP addresses, for PTR queries.
 //!
-//! The catalogue has no index by address, so all of it is read. One read serves every question that
-//! was waiting when it began, so many questions at once cost no more than a few.
+//! The catalogue has no index by address, so a lookup reads the whole catalogue. Concurrent lookups
+//! are batched: one read serves all queries that were waiting when it began.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::zone::Zone;
 use crate::state::{CatalogNode, Instance};
 
-/// The names from the latest read.
+/// The address-to-name map from the latest catalogue read.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     last: Mutex<Option<Reading>>,
@@ -26,8 +26,8 @@ struct Reading {
 }
 
 impl Names {
-    /// The name of an address. `read` returns all names; it is called unless another call has begun
-    /// and finished a read since this call started.
+    /// Looks up the name of an address. `read` fetches all names. It is skipped if a concurrent
+    /// call has completed a read that began after this call did.
     ///
     /// # Errors
     /// Returns the errors of `read`.
@@ -61,7 +61,7 @@ pub(super) fn is_reverse(name: &Name) -> bool {
     last.is_some_and(|label| label.eq_ignore_ascii_case(b"arpa"))
 }
 
-/// The name of each address: that of the node, or else that of a service with its own address.
+/// Maps each IP address to a name. If a node and a service share an address, the node's name wins.
 pub(super) fn names(
     nodes: &[CatalogNode],
     instances: &[Instance],

@@ -16,16 +16,17 @@ use super::responder::Responder;
 use super::{QUESTION_BYTES_MAX, Transport, pass_panic_on};
 use crate::host::{Refused, descriptor_share};
 
-/// The most connections at the same time, and never more than a twelfth of the file descriptors;
-/// further ones are closed. An estimate: a resolver needs a few, and mostly asks over UDP.
+/// Maximum number of open connections, also capped at a twelfth of the file descriptors. Excess
+/// connections are closed. The value is an estimate: resolvers mostly use UDP and need few
+/// connections.
 const CONNECTIONS_MAX: usize = 500;
-/// How long a connection may be idle, and how long a client may take to read an answer. An
-/// estimate: a resolver asks immediately, and opens a new connection when it needs one.
+/// Timeout for an idle connection and for writing a response. The value is an estimate: resolvers
+/// send their query immediately and reconnect when needed.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Pause after a failed accept, which is mostly a lack of file descriptors.
+/// Backoff after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
-/// Accepts connections and answers on them. Never returns.
+/// Accepts and serves connections. Never returns.
 pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share() / 4)));
     let mut connections = JoinSet::new();
@@ -64,7 +65,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
     }
 }
 
-/// Answers one question after the other until the client closes the connection.
+/// Answers one query after the other until the client closes the connection.
 async fn converse(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     while let Ok(question) = timeout(PATIENCE, read(&mut stream, QUESTION_BYTES_MAX)).await {
@@ -104,8 +105,8 @@ pub(super) async fn read(stream: &mut TcpStream, most: usize) -> io::Result<Vec<
 /// An error of the socket, or a message of more than 65,535 bytes.
 pub(super) async fn write(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
-    // Length and message go out in one write: some clients take the first segment for the whole
-    // answer.
+    // Send length and message in one write, because some clients assume that the first TCP segment
+    // contains the whole response.
     let framed = [length.to_be_bytes().as_slice(), message].concat();
     stream.write_all(&framed).await
 }

@@ -18,17 +18,17 @@ use super::responder::Responder;
 use super::{QUESTION_BYTES_MAX, Transport, pass_panic_on, request};
 use crate::host::Refused;
 
-/// The most questions that wait for a server or a recursor at the same time. Further ones are
-/// answered with SERVFAIL, and the client asks elsewhere. The value is an estimate, far above the
-/// questions of one second; it should be reached only if no server answers.
+/// Maximum number of queries waiting for a server or a recursor. Further queries get SERVFAIL, so
+/// that the client retries elsewhere. The value is an estimate, far above one second's worth of
+/// queries, and should be reached only if no server responds.
 const WAITING_MAX: usize = 1_024;
-/// Pause after a failed receive, so that a lasting error doesn't keep a CPU busy.
+/// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
 const RECEIVE_REST: Duration = Duration::from_millis(100);
 
-/// Answers questions on a socket. Never returns.
+/// Answers queries on a socket. Never returns.
 ///
-/// A question that the agent can answer by itself is answered before the next one is read; only a
-/// question that waits for a server or a recursor gets its own task.
+/// A query that the agent can answer by itself is answered before the next one is read; only a
+/// query that waits for a server or a recursor gets its own task.
 pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>) {
     let socket = Arc::new(socket);
     let slots = Arc::new(Semaphore::new(WAITING_MAX));

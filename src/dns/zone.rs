@@ -1,4 +1,4 @@
-//! A domain that the agent answers for, and the names in it.
+//! A domain for which the agent is authoritative, and the names in it.
 
 use std::net::IpAddr;
 
@@ -8,8 +8,8 @@ use hickory_proto::rr::{Name, RData, Record};
 use crate::config::Soa;
 use crate::types::Datacenter;
 
-/// A domain with the names that answers are built from. They are parsed once, because an answer may
-/// need many.
+/// A domain and its fixed subdomains. They are parsed once up front, because a response may build
+/// many names from them.
 #[derive(Debug, Clone)]
 pub(super) struct Zone {
     name: Name,
@@ -65,7 +65,7 @@ impl Zone {
         below(service, &self.services)
     }
 
-    /// The name that spells out an IP address.
+    /// The name that encodes an IP address, such as `7f000001.addr.dc1.consul`.
     pub(super) fn address(&self, address: IpAddr) -> Option<Name> {
         let digits = match address {
             IpAddr::V4(address) => format!("{:08x}", address.to_bits()),
@@ -91,12 +91,13 @@ impl Zone {
     }
 }
 
-/// The absolute name of a host, with or without a dot at its end; `None` if it isn't a valid name.
+/// Parses a host name, with or without a trailing dot, as an absolute name; `None` if it is
+/// invalid.
 pub(super) fn host_name(text: &str) -> Option<Name> {
     below(text.strip_suffix('.').unwrap_or(text), &Name::root())
 }
 
-/// A name with more labels in front of it, separated by dots.
+/// Prepends the dot-separated `labels` to `base`.
 fn below(labels: &str, base: &Name) -> Option<Name> {
     let mut name = Name::new();
     for label in labels.split('.') {

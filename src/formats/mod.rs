@@ -1,4 +1,4 @@
-//! Test support: pins the bytes of the formats that go over a wire or onto a disk.
+//! Golden-file tests that pin the bytes of wire and disk formats.
 //!
 //! postcard writes no names, so a moved field or variant silently changes the meaning of stored
 //! data and of messages between versions. The files in `tests/formats` hold the bytes of one sample
@@ -17,12 +17,12 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use sampler::samples;
 
-/// Pins the postcard form of a type.
+/// Checks the postcard encoding of a type against its golden file.
 pub(crate) fn pin<T: Serialize + DeserializeOwned>(name: &str) {
     pin_as(name, |value: T| postcard::to_allocvec(&value).unwrap());
 }
 
-/// Pins what `encode` makes of the samples of a type.
+/// Encodes each sample of a type with `encode`, and checks the bytes against the golden file.
 pub(crate) fn pin_as<T: DeserializeOwned>(name: &str, encode: impl Fn(T) -> Vec<u8>) {
     let mut now = String::new();
     for (label, value) in samples() {

@@ -12,10 +12,11 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-/// Enums that occur in many formats. Their variants are sampled only where they are the whole value.
+/// Enums that occur in many formats. All their variants are sampled only when the enum is the
+/// top-level type; when nested, only the first variant is used.
 const PINNED_ALONE: [&str; 4] = ["Command", "Health", "IpAddr", "SocketAddr"];
 
-/// The variant to take at each path.
+/// Maps each field path to the index of the variant to generate there.
 type Choices = BTreeMap<String, usize>;
 
 #[derive(Default)]
@@ -25,7 +26,7 @@ struct Search {
     queue: VecDeque<(String, Choices)>,
 }
 
-/// All samples of a type, by the path of the choice that they show.
+/// Generates all samples of a type, keyed by the path of the variant that each sample covers.
 pub(crate) fn samples<T: DeserializeOwned>() -> BTreeMap<String, T> {
     let search = RefCell::new(Search::default());
     let mut next = Some((".".to_owned(), Choices::new()));
@@ -56,7 +57,8 @@ impl Sampler<'_> {
         }
     }
 
-    /// A number that differs between fields, so that swapping two of the same type shows.
+    /// A number derived from the field path, so that swapping two fields of the same type changes
+    /// the encoded bytes.
     fn number(&self) -> u16 {
         let bytes = self.path.bytes();
         let hash = bytes.fold(0_u16, |hash, byte| {
@@ -65,7 +67,8 @@ impl Sampler<'_> {
         128 + hash % 3_967
     }
 
-    /// The variant for this sample. Queues the others when it first comes to this path.
+    /// Returns the variant to use in the current sample. On the first visit to a path, queues a
+    /// sample for each other variant.
     fn choose(&self, variants: &[&str]) -> usize {
         let search = &mut *self.search.borrow_mut();
         if search.seen.insert(self.path.clone()) {

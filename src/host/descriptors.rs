@@ -16,8 +16,8 @@ const PARTS: u64 = 3;
 /// The minimum time between two log lines about failed accepts on a port.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// Raises the soft limit to the hard one, as Go's runtime does: the soft one, mostly 1,024, is for
-/// programs that call `select`. On failure the limit stays as it is.
+/// Raises the soft limit on open files to the hard limit, as Go's runtime does. The low default,
+/// usually 1,024, only matters to programs that call `select`. On failure the limit is unchanged.
 pub fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -29,8 +29,7 @@ pub fn raise_descriptor_limit() {
     }
 }
 
-/// How many connections one port may hold at most: a third of the descriptors that this process
-/// may hold.
+/// Maximum number of connections for one listener: a third of the file descriptor limit.
 pub fn descriptor_share() -> usize {
     share(getrlimit(Resource::Nofile).current)
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The most different keys that get a line within one interval. Chosen: enough to name every server
-/// of a misconfigured cluster, and few enough that a port scan does not fill the log.
+/// Maximum number of distinct keys logged per interval. It is high enough to name every server of a
+/// misconfigured cluster, and low enough that a port scan does not fill the log.
 const KEYS_MAX: usize = 16;
 
 /// Allows one log line per key and interval, by default one per minute.
@@ -60,7 +60,8 @@ impl<K: PartialEq> LogLimiter<K> {
     }
 }
 
-/// This agent refused another one, or was refused by it: in gossip, on the server port or by TLS.
+/// A log event for a rejection between this agent and a peer, in either direction: in gossip, on
+/// the server port or during the TLS handshake.
 pub(crate) struct Refusal<'a> {
     /// What happened, such as `gossip encryption key mismatch`.
     pub(crate) what: &'static str,

@@ -2,7 +2,7 @@
 //!
 //! [`Real`] passes every call to the operating system. With another implementation the same agent
 //! runs on a simulated network and disk, as in the package `quorate-simulation`. Timers and
-//! randomness are not part of it: timers are tokio's, whose clock a test can pause.
+//! randomness are not abstracted here: the agent uses tokio's timers, which tests can pause.
 
 mod descriptors;
 mod log_limit;
@@ -28,40 +28,39 @@ pub use taken::why_not_bound;
 
 /// The computer that an agent runs on.
 pub trait Host: fmt::Debug + Send + Sync + 'static {
-    /// Listens for streams at an address; port 0 takes a free one. From here on others may
-    /// connect. Called in a tokio runtime.
+    /// Binds a TCP listener; port 0 picks a free port. Peers can connect as soon as this returns.
+    /// Must be called within a tokio runtime.
     ///
     /// # Errors
     /// The address is in use or does not belong to this host.
     fn listen(&self, addr: SocketAddr) -> io::Result<Box<dyn Listener>>;
 
-    /// Opens a stream to an address; small writes go out at once. Sets no time limit.
+    /// Opens a TCP connection with Nagle's algorithm disabled. Applies no timeout.
     ///
     /// # Errors
     /// Any I/O error.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>>;
 
-    /// Opens a port for datagrams at an address; port 0 takes a free one. Called in a tokio
-    /// runtime.
+    /// Binds a UDP socket; port 0 picks a free port. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// The address is in use or does not belong to this host.
     fn datagrams(&self, addr: SocketAddr) -> io::Result<Arc<dyn Datagrams>>;
 
-    /// Milliseconds since 1970, as the wall clock shows them. It may be wrong, and go back.
+    /// Wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump backwards.
     fn now_ms(&self) -> u64;
 
     /// The persistent storage of agents on this host; `None` to use the configured data directory.
     fn store(&self) -> Option<Arc<dyn Store>>;
 }
 
-/// A port that takes streams.
+/// A TCP listener, real or simulated.
 pub trait Listener: fmt::Debug + Send + Sync {
     /// The local address, with the port that was actually bound.
     fn addr(&self) -> SocketAddr;
 
-    /// Accepts the next stream and returns it with the remote address. Small writes are sent at
-    /// once.
+    /// Accepts the next stream and returns it with the remote address. Nagle's algorithm is
+    /// disabled on the stream.
     ///
     /// # Errors
     /// Any I/O error, usually a temporary lack of file descriptors.
@@ -71,18 +70,18 @@ pub trait Listener: fmt::Debug + Send + Sync {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 }
 
-/// A port for datagrams.
+/// A UDP socket, real or simulated.
 pub trait Datagrams: fmt::Debug + Send + Sync {
     /// The local address, with the port that was actually bound.
     fn addr(&self) -> SocketAddr;
 
-    /// Hands a datagram to the system without waiting.
+    /// Sends a datagram without blocking.
     ///
     /// # Errors
     /// Any I/O error; `WouldBlock` if the send queue is full. The datagram is lost then.
     fn send(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()>;
 
-    /// The next datagram: its length, cut to the buffer, and its sender.
+    /// Receives a datagram, truncating it to fit the buffer. Returns its length and sender.
     ///
     /// # Errors
     /// Any I/O error.

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
 use super::{Datagrams, Host, Listener, Store, Stream};
 
-/// Connections that may wait to be accepted; what tokio asks for by default.
+/// The listen backlog. Matches tokio's default.
 const BACKLOG: u32 = 1024;
 
 /// The real machine: every call goes to the operating system.
@@ -60,7 +60,7 @@ impl Host for Real {
     }
 }
 
-/// Messages are small and wait for answers: Nagle's algorithm would add 40 ms to them.
+/// Disables Nagle's algorithm, which would add 40 ms to small request-response exchanges.
 fn ready(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))

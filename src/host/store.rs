@@ -39,7 +39,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A disk error, after which the contents of the disk are unknown.
     fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
 
-    /// The journal from its beginning.
+    /// Reads all journal entries, oldest first.
     ///
     /// # Errors
     /// A disk error.
@@ -51,7 +51,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A disk error.
     fn clear(&self, folder: &str) -> io::Result<()>;
 
-    /// Waits for the disk's latency. Awaited before each piece of blocking work.
+    /// Simulates disk latency. [`Storage::work`] awaits this before running its closure.
     fn delay(&self) -> BoxFuture<'static, ()>;
 }
 
@@ -62,7 +62,7 @@ pub enum Storage {
     Directory(PathBuf),
     /// A store, such as a simulated disk.
     Store(Arc<dyn Store>),
-    /// Nowhere: it is gone with the process, as with `-dev`.
+    /// Nothing is persisted, as with `-dev`.
     Nowhere,
 }
 
@@ -74,7 +74,8 @@ impl From<Option<PathBuf>> for Storage {
 }
 
 impl Storage {
-    /// Runs blocking or slow work: on a blocking thread, or for a store inline after its delay.
+    /// Runs blocking or slow work on a blocking thread. With a [`Store`], the work instead runs
+    /// inline after [`Store::delay`].
     ///
     /// # Panics
     /// If `work` panics.

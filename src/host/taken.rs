@@ -1,4 +1,4 @@
-//! Explains why a port cannot be opened, so that an operator can choose another one.
+//! Explains why binding an address failed, so that the operator can fix it.
 
 use std::fs;
 use std::io;
@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 
 use if_addrs::get_if_addrs;
 
-/// The state of a listening socket in the kernel's table.
+/// The state code of a listening socket in `/proc/net/tcp`.
 const LISTENING: &str = "0A";
 
-/// The operating system's error, followed by the process that already listens there, or by the
-/// addresses that this machine has.
+/// Adds context to a bind error: the process that uses the port or, if the address is not local,
+/// the addresses of this machine.
 pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
     let more = match error.kind() {
         io::ErrorKind::AddrInUse => holder(addr.port()),

@@ -1,5 +1,5 @@
-//! Changes of checks that only time causes: a TTL check expires, a deferred output is written to
-//! the catalogue, a service has been critical for too long.
+//! Timer-driven changes: expiring TTL checks, syncing deferred check output to the catalogue, and
+//! finding services that have been critical for too long.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ use crate::types::Health;
 pub(super) struct Rung {
     /// TTL checks that no client renewed in time.
     pub(super) expired: Vec<String>,
-    /// Services that were critical for too long, each with the check that caused it. They aren't
-    /// deregistered yet.
+    /// Services that have been critical for too long, as (service id, check id). The caller must
+    /// deregister them.
     pub(super) lost: Vec<(String, String)>,
 }
 
 impl Table {
-    /// Applies everything that is due, and sets the time of the next call.
+    /// Processes all deadlines that have passed, and schedules the next wake-up.
     pub(super) fn ring(&mut self, at: Moment) -> Rung {
         let mut rung = Rung::default();
         let is_due = |time: Option<_>| time.is_some_and(|time| time <= at.now);
@@ -52,7 +52,7 @@ impl Table {
         rung
     }
 
-    /// Makes a TTL check critical. Its last output remains part of the new one.
+    /// Marks a TTL check as critical. The new output quotes the last reported output.
     fn expire(&mut self, id: &str, at: Moment) {
         let Some(row) = self.checks.get_mut(id) else {
             return;
@@ -80,8 +80,8 @@ impl Table {
         let Probe::Ttl(ttl) = row.definition.as_ref()?.probe else {
             return None;
         };
-        // Renewals are frequent and only move the expiry later, so the earlier alarm isn't
-        // cancelled; it may find nothing due.
+        // Renewals are frequent and only postpone the expiry, so the wake-up for the old deadline
+        // is left in place. A spurious wake-up is harmless.
         row.expires = Some(at.now + ttl);
         self.wake_at(Some(at.now + ttl));
         Some(self.update(id, status, output, at))

@@ -1,4 +1,4 @@
-//! Alias checks: checks that take over the state of a service.
+//! Alias checks, which mirror the health of another service or of a node.
 
 use std::sync::Arc;
 
@@ -7,9 +7,8 @@ use crate::definition::Probe;
 use crate::types::{Check, Health};
 
 impl Table {
-    /// Updates the alias checks for services of this agent. An alias may follow a service with an
-    /// alias check of its own, so this repeats until no state changes, at most as often as there
-    /// are checks.
+    /// Updates the alias checks that target local services. Aliases can be chained, so this repeats
+    /// until no state changes, for at most one round per alias.
     pub(super) fn refresh_aliases(&mut self, at: Moment) {
         let aliases: Vec<(String, String)> = self
             .checks
@@ -38,8 +37,8 @@ impl Table {
     }
 }
 
-/// The state of a service, from its own checks and those of its node: the first critical check
-/// decides, otherwise the last one with a warning.
+/// Aggregates the checks of a service and of its node. Reports the first critical check, or else
+/// the last check with a warning.
 pub(super) fn state_of(
     service: &str,
     is_there: bool,

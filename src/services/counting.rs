@@ -1,4 +1,4 @@
-//! Counts equal results of a check until its state changes.
+//! Applies the thresholds of consecutive successes and failures that change a check's state.
 
 use crate::definition::RunLimits;
 use crate::types::Health;
@@ -21,7 +21,8 @@ impl Counter {
         }
     }
 
-    /// The new state after a run; `None` if more results like this one are needed to change it.
+    /// Counts a result and returns the check's new state, or `None` if no threshold has been
+    /// reached.
     pub(super) fn count(&mut self, found: Health) -> Option<Health> {
         if found == Health::Critical {
             self.good = 0;

@@ -1,9 +1,9 @@
 //! Finds the differences between the agent's services and checks and its node's entry in the
 //! catalogue.
 //!
-//! The agent decides what its own node has, with two exceptions, which belong to the leader: the
-//! check `serfHealth`, which says whether gossip reaches the node, and the service `consul`, which
-//! marks a server.
+//! The agent is authoritative for its own node, except for two entries that the leader manages: the
+//! `serfHealth` check, which reports whether gossip reaches the node, and the `consul` service,
+//! which marks a server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH
 /// Id of the service that the leader registers for each server.
 const SERVER_SERVICE: &str = "consul";
 
-/// The most services in one command, so that log entries stay small.
+/// Maximum number of services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;
-/// The most checks in one command. At an estimated 4 KiB of output per check, a command takes 1
-/// MiB.
+/// Maximum number of checks in one command. At an estimated 4 KiB of output per check, a command
+/// takes 1 MiB.
 const CHECKS_MAX: usize = 256;
 
-/// A row that a command writes or removes, with the number of its latest change.
+/// Identifies a [`Table`] row that a command writes or removes. Writes carry the row's version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mark {
     Node(u64),
@@ -38,10 +38,10 @@ pub(super) struct Batch {
 }
 
 impl Table {
-    /// The next command that the catalogue needs; `None` if there is no difference. Deregistrations
-    /// come first, because the catalogue ignores the case of ids: removing `Web` after writing
-    /// `web` would remove both. With `is_careful` the command writes one service only; this is used
-    /// after a larger command was refused because of one of its parts.
+    /// Builds the next command to send to the catalogue; `None` if everything is in sync.
+    /// Deregistrations come first, because ids are case-insensitive in the catalogue: removing
+    /// `Web` after writing `web` would remove both. `one_at_a_time` limits the command to one
+    /// service, to isolate the cause after a larger command was rejected.
     pub(super) fn next_batch(&self, is_careful: bool) -> Option<Batch> {
         if let Some(id) = self.gone_services.first() {
             let checks = self
@@ -70,8 +70,8 @@ impl Table {
         })
     }
 
-    /// Registers services with their checks, and checks of services that are already in the
-    /// catalogue. The first registration also updates the node if that is needed.
+    /// Builds a command that registers the unsynced services and checks. Its first registration
+    /// also updates the node, if needed.
     fn registrations(&self, is_careful: bool) -> Option<Batch> {
         let mut groups = self.groups();
         if is_careful {
@@ -93,7 +93,7 @@ impl Table {
         })
     }
 
-    /// All registrations that are needed, by service; the checks of the node come first.
+    /// The pending registrations, grouped by service. Node-level checks come first.
     fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
         let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
@@ -111,7 +111,8 @@ impl Table {
             let owner = self.services.get(service);
             let waits = owner.is_some_and(|owner| !owner.stamp.is_synced());
             if waits && !groups.contains_key(service) {
-                // The check's service is in a later command and must be written first.
+                // Defer this check: its service must be written first, but didn't fit into this
+                // command.
                 continue;
             }
             let group = groups.entry(service);
@@ -131,7 +132,7 @@ impl Table {
         }
     }
 
-    /// Whether no difference to the catalogue is known.
+    /// Whether the catalogue is up to date, as far as this agent knows.
     pub(super) fn is_synced(&self) -> bool {
         self.gone_services.is_empty()
             && self.gone_checks.is_empty()
@@ -140,8 +141,8 @@ impl Table {
             && self.checks.values().all(|row| row.stamp.is_synced())
     }
 
-    /// Marks the rows of a batch as written. A row that has changed since then remains to be
-    /// written.
+    /// Marks the rows of a batch as synced. Rows that changed after the batch was built stay
+    /// unsynced.
     pub(super) fn confirm(&mut self, marks: &[Mark]) {
         for mark in marks {
             match mark {
@@ -167,7 +168,8 @@ impl Table {
         }
     }
 
-    /// Compares the table with the node's entry in the catalogue; `None` if the node has no entry.
+    /// Compares the table with the node's catalogue entry, and marks the rows that differ as
+    /// unsynced. `found` is `None` if the node is not in the catalogue.
     pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
         let Some(found) = found else {
             self.forget();
@@ -179,7 +181,7 @@ impl Table {
         self.compare_checks(found);
     }
 
-    /// Records that the catalogue has no entry for this node.
+    /// Marks all rows as unsynced, because the catalogue has no entry for this node.
     fn forget(&mut self) {
         self.node_stamp.synced = 0;
         for row in self.services.values_mut() {
@@ -228,7 +230,7 @@ impl Table {
                 continue;
             };
             if row.is_restored {
-                // After a restart, the state in the catalogue remains valid until the first run.
+                // After a restart, adopt the state from the catalogue until the check has run.
                 let check = Arc::make_mut(&mut row.check);
                 check.status = remote.status;
                 check.output.clone_from(&remote.output);
@@ -252,7 +254,7 @@ impl Table {
     }
 }
 
-/// The stamp of a row after its comparison with the catalogue.
+/// Marks a row as synced if it equals its catalogue entry, and as unsynced otherwise.
 const fn judged(stamp: Stamp, is_same: bool) -> Stamp {
     Stamp {
         changed: stamp.changed,

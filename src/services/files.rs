@@ -18,7 +18,7 @@ pub(super) const STATES: &str = "checks/state";
 /// The names and contents of files.
 type Files = Vec<(String, Vec<u8>)>;
 
-/// The data directory, as far as this module needs it.
+/// Persistent storage for services and checks, backed by the data directory.
 pub trait Keeper: Send + Sync + 'static {
     /// Writes or removes files in this order. Each file is replaced atomically.
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>>;
@@ -26,21 +26,20 @@ pub trait Keeper: Send + Sync + 'static {
     /// The names and contents of the files in a directory.
     fn kept(&self, folder: &'static str) -> BoxFuture<'_, Result<Files, String>>;
 
-    /// The wall clock, in milliseconds since 1970.
+    /// The wall clock, in milliseconds since the Unix epoch.
     fn now_ms(&self) -> u64;
 }
 
 /// A file to write or remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileChange {
-    /// Its directory, relative to the data directory.
+    /// The file's directory, relative to the data directory.
     pub folder: &'static str,
-    /// Its name.
+    /// The file name.
     pub name: String,
     /// The new content; `None` removes the file.
     pub content: Option<Vec<u8>>,
-    /// Sync the file to disk, so that it survives a power failure and not only the end of the
-    /// process.
+    /// Whether to fsync the file, so that it survives a power failure as well as a process crash.
     pub is_synced: bool,
 }
 

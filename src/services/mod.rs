@@ -6,9 +6,9 @@
 //!        results   |  +---> runs: HTTP, TCP, programs, ...      files of the data directory
 //! ```
 //!
-//! The table is pure: it decides which changes the catalogue lacks, when a TTL check has expired,
-//! and when a service is deregistered. The agent implements [`Catalogue`] and [`Keeper`], which
-//! reach the servers and the data directory.
+//! The table is the in-memory list of services and checks. It does no I/O, and only decides which
+//! changes the catalogue lacks, when a TTL check has expired, and when to deregister a service. The
+//! agent implements [`Catalogue`] and [`Keeper`] for access to the servers and the data directory.
 
 mod alarm;
 mod alias;
@@ -61,11 +61,11 @@ struct Shared {
     changes: watch::Sender<()>,
     /// Notified when the set of checks to run has changed.
     plans: watch::Sender<()>,
-    /// Notified when the next alarm has moved to an earlier time.
+    /// Notified when the table's next deadline has moved to an earlier time.
     alarm: Notify,
-    /// The number of the latest request to write all changes to the catalogue.
+    /// The sequence number of the latest sync request from [`Services::synced`].
     wishes: watch::Sender<u64>,
-    /// How often a new comparison with the catalogue was requested.
+    /// Incremented to request a full comparison with the catalogue.
     looks: watch::Sender<u64>,
     progress: watch::Sender<Progress>,
     /// Whether this node is in the catalogue.
@@ -151,7 +151,7 @@ impl Services {
         self.read(|table| Some(Arc::clone(&table.services.get(id)?.service)))
     }
 
-    /// All checks, sorted by id, in the form of the catalogue.
+    /// All checks, sorted by id, as catalogue entries.
     pub fn checks(&self) -> Vec<CheckEntry> {
         self.read(Table::entries)
     }
@@ -203,8 +203,7 @@ impl Services {
     }
 }
 
-/// Every change under this lock is complete when the lock is released, also after a panic, so a
-/// poisoned lock can be used.
+/// Ignores poisoning, because a panic cannot leave the table half updated.
 fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
     table.lock().unwrap_or_else(PoisonError::into_inner)
 }

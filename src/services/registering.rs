@@ -1,4 +1,4 @@
-//! The operations of the API on services and checks.
+//! API operations on services and checks.
 
 use tracing::{info, warn};
 
@@ -13,13 +13,13 @@ pub const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// Prefix of the check that marks a service in maintenance mode; the service's id follows.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
-/// Why an operation on a service or check failed. The texts are Consul's.
+/// Why an operation on a service or check failed. Messages match Consul's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServicesError {
     /// The service or check doesn't exist.
     #[error("{0}")]
     NotFound(String),
-    /// The operation isn't possible.
+    /// The operation was rejected, or its result could not be persisted.
     #[error("{0}")]
     Failed(String),
 }
@@ -41,11 +41,11 @@ impl ServicesError {
 type Done = Result<(), ServicesError>;
 
 impl Services {
-    /// Registers a service with its checks, or replaces its definition. Other checks that it
-    /// already has are kept, unless `replaces_checks` is set.
+    /// Registers a service with its checks, or replaces its definition. The service's other
+    /// existing checks are kept, unless `replaces_checks` is set.
     ///
     /// # Errors
-    /// A check runs a program, which is forbidden for checks from the API; or the files cannot be
+    /// The service has a script check but `enable_script_checks` is off, or the files cannot be
     /// written.
     pub async fn register(&self, definition: ServiceDefinition, replaces_checks: bool) -> Done {
         for check in &definition.checks {
@@ -88,8 +88,8 @@ impl Services {
     /// Deregisters a service and its checks.
     ///
     /// # Errors
-    /// The service doesn't exist, or its files cannot be removed, so that it would be back after a
-    /// restart.
+    /// The service doesn't exist, or its files cannot be removed, in which case it reappears after
+    /// a restart.
     pub async fn deregister(&self, id: &str) -> Done {
         let _in_order = self.0.keeping.lock().await;
         let checks = self.change(|table, at| table.remove_service(id, at));
@@ -139,7 +139,7 @@ impl Services {
         Ok(is_news.unwrap_or(false))
     }
 
-    /// The reported text, cut to the allowed size, with Consul's note about it.
+    /// Truncates a check's output to the size limit, and appends Consul's truncation notice.
     fn cut(&self, text: &str, own_max: usize) -> String {
         let max = run::output_max(self.read(|table| table.rules.output_max), own_max);
         if text.len() <= max {
@@ -177,7 +177,7 @@ impl Services {
         self.keep(FileChange::no_check(&id).into()).await
     }
 
-    /// Fails if the check runs a program and its origin doesn't allow that.
+    /// Rejects a script check if scripts are disabled for its origin (configuration file or API).
     pub(super) fn may_run(&self, check: &CheckDefinition, origin: Origin) -> Done {
         if !check.probe.is_script() {
             return Ok(());

@@ -1,5 +1,5 @@
-//! Fills the table at start: with the definitions from configuration files, and with what was
-//! registered over the API before the restart.
+//! Loads services and checks at startup: from configuration files, and from the API registrations
+//! persisted before the restart.
 
 use std::collections::BTreeSet;
 
@@ -63,8 +63,8 @@ impl Services {
                 table.remove_service(id, at);
             }
         });
-        // If a file cannot be removed, its service is overridden and logged again at the next
-        // start.
+        // A failure is already logged and is harmless: the configuration overrides the leftover
+        // file again at the next start.
         drop(self.keep(overridden).await);
     }
 
@@ -126,8 +126,8 @@ impl Services {
         drop(self.keep(outdated).await);
     }
 
-    /// Returns false if the check already exists, its service doesn't, or it may no longer run
-    /// programs.
+    /// Restores a persisted check. Returns false if the check already exists, its service is gone,
+    /// or it is a script check and scripts are now disabled.
     fn restore_check(&self, kept: KeptCheck) -> bool {
         let KeptCheck {
             mut check,
@@ -162,8 +162,8 @@ impl Services {
         holds.then(|| (health, text(state, "Output")))
     }
 
-    /// The files in a directory that can be parsed. Others, such as a file that a crash left
-    /// incomplete, are logged and skipped.
+    /// Reads and parses the files in a directory. Invalid files, such as those truncated by a
+    /// crash, are logged and skipped.
     async fn kept<T>(
         &self,
         folder: &'static str,

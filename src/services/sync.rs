@@ -1,9 +1,9 @@
 //! Keeps the catalogue up to date with the agent's services and checks.
 //!
-//! One task does all writes one after the other, so the catalogue always ends up with the agent's
-//! latest state. A caller may wait until its change is written; one command serves all callers that
-//! wait at that time. The agent compares its table with the catalogue at start, when the servers
-//! have changed, and every minute.
+//! A single task performs all writes in order, so the catalogue converges on the agent's latest
+//! state. Callers may wait until their change is written; concurrent changes are batched into one
+//! command. The agent also runs a full comparison with the catalogue (anti-entropy) at startup,
+//! when the servers change, and every one to two minutes.
 
 use std::time::Duration;
 
@@ -23,18 +23,18 @@ const COMPARE_EVERY: Duration = Duration::from_mins(1);
 /// In clusters with more agents than this, the time between two comparisons grows, as in Consul.
 const SMALL: usize = 128;
 
-/// Pause after a failure. It is short because the server that failed to answer has already held the
-/// request for some time.
+/// Backoff after a failed sync. It is short because the server has already held the failed request
+/// for some time.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// Pause after the catalogue refused something. Only a change in the catalogue or by an operator
-/// can help.
+/// Backoff after the catalogue rejected a write. It is long because a retry can only succeed after
+/// the catalogue changes or an operator intervenes.
 const REFUSED_AFTER: Duration = Duration::from_secs(15);
 
-/// An index, and the entry of a node if it has one.
+/// The index of a catalogue read, and the node's entry if it exists.
 type IndexedNode = (u64, Option<NodeItems>);
 
-/// The servers, as far as this module needs them.
+/// Access to the catalogue on the servers.
 pub trait Catalogue: Send + Sync + 'static {
     /// This node as it should be in the catalogue.
     fn node(&self) -> NodeInfo;
@@ -42,11 +42,11 @@ pub trait Catalogue: Send + Sync + 'static {
     /// The number of agents in the cluster.
     fn agents(&self) -> usize;
 
-    /// Completes once there are servers to ask and this agent may register its node.
+    /// Completes once servers are known and this agent may register its node.
     fn ready(&self) -> BoxFuture<'_, ()>;
 
-    /// The entry of a node, and its index. If an index is given, waits for a newer entry until a
-    /// timeout.
+    /// Reads a node's entry and its index. With `newer_than`, blocks until the index exceeds that
+    /// value or the query times out.
     fn look(
         &self,
         node: String,
@@ -61,24 +61,25 @@ pub trait Catalogue: Send + Sync + 'static {
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
-/// How far the synchronisation is.
+/// The sync task's progress, which callers of [`Services::synced`] wait on.
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
-    /// The latest request that was completed, successfully or not.
+    /// The sequence number of the latest completed sync request, whether or not it succeeded.
     pub(super) met: u64,
     /// The result of the latest completed request.
     pub(super) outcome: Result<(), String>,
 }
 
 impl Progress {
-    /// The synchronisation isn't running: no caller waits.
+    /// Used while the sync task isn't running. Every request counts as completed, so no caller
+    /// blocks.
     pub(super) const IDLE: Self = Self {
         met: u64::MAX,
         outcome: Ok(()),
     };
 }
 
-/// What the synchronisation remembers from one round to the next.
+/// State that the sync task keeps between rounds.
 #[derive(Debug, Default)]
 struct Memory {
     is_compared: bool,
@@ -86,7 +87,7 @@ struct Memory {
     last_error: Option<String>,
     /// What the catalogue refused in the latest round, and why.
     refused: Option<String>,
-    /// A server is too old to store services.
+    /// Whether some server runs a release that cannot store services.
     waits_for_upgrade: bool,
 }
 
@@ -94,7 +95,7 @@ impl Services {
     /// Waits until all changes so far are in the catalogue.
     ///
     /// # Errors
-    /// Why they could not be written. The agent keeps trying on its own.
+    /// The changes could not be written. The agent keeps retrying in the background.
     pub async fn synced(&self) -> Result<(), String> {
         if self.read(Table::is_synced) {
             return Ok(());
@@ -142,8 +143,8 @@ impl Services {
             let outcome = self.round(catalogue, &mut memory).await;
             Self::tell(&outcome, &mut memory);
             if outcome.is_err() {
-                // Requests that arrived during the failed round fail too; otherwise they would only
-                // wait through another such round.
+                // Also fail the requests that arrived during this round, instead of making them
+                // wait for another round that will probably fail.
                 let wish = *wishes.borrow_and_update();
                 self.meet(wish, outcome);
                 sleep(RETRY_AFTER).await;
@@ -159,7 +160,7 @@ impl Services {
             tokio::select! {
                 Ok(()) = wishes.changed() => {}
                 () = has_work => {}
-                // The next pass of the loop must see this change.
+                // `changed` marks the request as seen. Undo that, so the next iteration acts on it.
                 Ok(()) = looks.changed() => looks.mark_changed(),
                 () = sleep_until(compare_at) => {}
             }
@@ -230,7 +231,7 @@ impl Services {
         Ok(())
     }
 
-    /// Writes until there is no difference left. Returns the latest refusal, with its reason.
+    /// Writes all unsynced rows. Returns a description of the last rejected write, if any.
     async fn write_all(&self, catalogue: &dyn Catalogue) -> Result<Option<String>, String> {
         let mut is_careful = false;
         let mut refused = None;
@@ -263,8 +264,8 @@ impl Drop for IdleAfter<'_> {
     }
 }
 
-/// The time of the next comparison. It is later in a large cluster, so that the load on the servers
-/// doesn't grow with it.
+/// Schedules the next full comparison. The interval grows with the cluster size, to limit the load
+/// on the servers.
 fn next_comparison(agents: usize) -> Instant {
     let doublings = (agents / SMALL).checked_ilog2().map_or(0, |log| log + 1);
     let every = COMPARE_EVERY * doublings.max(1);

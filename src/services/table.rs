@@ -1,8 +1,7 @@
-//! The table of this agent's services and checks, and of what the catalogue doesn't have yet.
+//! The in-memory table of this agent's services and checks, with their sync status.
 //!
-//! The caller passes the current time in, so the table can be tested without a clock. Each change
-//! gives its row a new number; the row is synchronised once the change with that number is in the
-//! catalogue.
+//! The caller passes in the current time, so the table can be tested without a clock. Each change
+//! gives its row a new version number. A row is synced once that version is in the catalogue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,10 +17,10 @@ use crate::types::{Check, Health, Service};
 /// Settings for all checks of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// How long a new output may wait before it is written to the catalogue, if the state is
-    /// unchanged; zero: not at all.
+    /// How long to defer the catalogue write when a check's output changes but its state doesn't.
+    /// Zero writes immediately.
     pub output_defer: Duration,
-    /// The most bytes of output that are kept.
+    /// Maximum number of bytes of output that are kept.
     pub output_max: usize,
     /// Whether output is kept at all.
     pub keeps_output: bool,
@@ -40,14 +39,14 @@ pub enum Origin {
     Api,
 }
 
-/// The current time, and a random number from 0 to 1 for this use.
+/// The current time, and a random number from 0 to 1 for jitter.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) now: Instant,
     pub(super) draw: f64,
 }
 
-/// The number of a row's latest change, and of the change that the catalogue has.
+/// A row's current version, and the version last written to the catalogue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub(super) changed: u64,
@@ -73,14 +72,14 @@ pub(super) struct CheckRow {
     pub(super) definition: Option<Arc<CheckDefinition>>,
     pub(super) origin: Origin,
     pub(super) stamp: Stamp,
-    /// The number of the definition. A result from an earlier definition is ignored.
+    /// The version of the check's definition. Results from earlier versions are ignored.
     pub(super) run: u64,
     pub(super) counter: Counter,
     /// Whether the check was restored at start, and has had no result since.
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,
-    /// When its changed output is written to the catalogue.
+    /// When a deferred output change is due to be written to the catalogue.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
 }
@@ -101,7 +100,7 @@ pub(super) struct Table {
     /// When to wake up for the next timed action, such as a TTL expiry. It may be earlier than
     /// needed.
     pub(super) alarm: Option<Instant>,
-    /// Changes when checks are added or removed.
+    /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) plan: u64,
     last: u64,
 }
@@ -125,7 +124,7 @@ impl Table {
         }
     }
 
-    /// A new number for a change.
+    /// Allocates the next version number.
     pub(super) const fn next(&mut self) -> u64 {
         self.last = self.last.saturating_add(1);
         self.last
@@ -203,8 +202,8 @@ impl Table {
         self.refresh_aliases(at);
     }
 
-    /// Removes a service with its checks, and returns the ids of the checks; `None` if it doesn't
-    /// exist.
+    /// Removes a service with its checks, and returns the ids of the checks; `None` if the service
+    /// doesn't exist.
     pub(super) fn remove_service(&mut self, id: &str, at: Moment) -> Option<Vec<String>> {
         self.services.remove(id)?;
         self.gone_services.insert(id.to_owned());
@@ -249,7 +248,7 @@ impl Table {
         is_news
     }
 
-    /// As [`Self::update`], but without updating the alias checks that follow this one.
+    /// Like [`Self::update`], but doesn't refresh alias checks.
     pub(super) fn set_state(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
         let (rules, number) = (self.rules, self.next());
         let Some(row) = self.checks.get_mut(id) else {
@@ -286,14 +285,14 @@ impl Table {
         is_news
     }
 
-    /// Moves the next alarm to this time, unless it is earlier already.
+    /// Schedules a wake-up for `at`, unless an earlier one is already scheduled.
     pub(super) fn wake_at(&mut self, at: Option<Instant>) {
         if let Some(at) = at {
             self.alarm = Some(self.alarm.map_or(at, |alarm| alarm.min(at)));
         }
     }
 
-    /// All checks, in the form of the catalogue.
+    /// All checks, as catalogue entries.
     pub(super) fn entries(&self) -> Vec<CheckEntry> {
         let rows = self.checks.values();
         rows.map(|row| self.entry(row)).collect()

@@ -12,7 +12,7 @@ use super::{Catalogue, FileChange, Keeper, Rules, Services};
 use crate::state::{Answer, Applied, Command, NodeInfo, NodeItems, Query, State};
 use crate::types::NodeId;
 
-/// Contents by folder and name.
+/// Contents by directory and name.
 type Files = BTreeMap<(String, String), Vec<u8>>;
 
 /// Rules that allow every check to run.

@@ -1,5 +1,5 @@
-//! TLS for clients of an API or a service, as opposed to the server port: which certificates are
-//! trusted, and which one is sent.
+//! TLS configuration for API clients and health checks. Connections between agents use
+//! [`Tls`](super::Tls) instead.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,17 +14,16 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, Signatur
 use super::material::unfit;
 use super::{TlsError, files};
 
-/// How a client checks the server's certificate, and what it sends itself.
+/// TLS client settings: how to verify the server, and which client certificate to present.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Caller {
-    /// A file with trusted certificates, or a folder of such files; without it, those of the
-    /// operating system.
+    /// A file or directory with trusted certificates. Defaults to the operating system's roots.
     pub ca: Option<PathBuf>,
-    /// The certificate to send.
+    /// The client certificate.
     pub cert_file: Option<PathBuf>,
-    /// Its key.
+    /// The private key of the client certificate.
     pub key_file: Option<PathBuf>,
-    /// The name that the server's certificate must be for, if it isn't the one in the address.
+    /// The name to verify the server's certificate against. Defaults to the host in the address.
     pub server_name: Option<String>,
     /// Accept any certificate.
     pub skips_verify: bool,
@@ -86,17 +85,16 @@ impl Caller {
     }
 }
 
-/// The CAs of the operating system. Operating systems ship a few certificates that a strict parser
-/// rejects; the others are used.
+/// Loads the operating system's CAs, skipping the few that the strict parser rejects.
 fn system_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     roots
 }
 
-/// Accepts certificates signed by a trusted CA, and certificates that are themselves in the list of
-/// trusted ones. Many agents have a self-signed certificate, and clients use the same file as the
-/// CA.
+/// Accepts a certificate that is signed by a trusted CA or is itself in the trusted list. The
+/// latter is needed because many agents use a self-signed certificate, which clients pass as their
+/// CA file.
 #[derive(Debug)]
 struct Trust {
     chain: Arc<WebPkiServerVerifier>,
@@ -149,7 +147,7 @@ impl ServerCertVerifier for Trust {
     }
 }
 
-/// Accepts any certificate, because the caller asked for that.
+/// Accepts any certificate. Used if [`Caller::skips_verify`] is set.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 

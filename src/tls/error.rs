@@ -10,7 +10,7 @@ pub enum TlsError {
     /// The file cannot be read.
     #[error("read the {what} {}: {why}; see whether it is there and this user may read it", path.display())]
     Read {
-        /// What the file is for: the setting's name.
+        /// The setting that names the file, such as `ca_file`.
         what: &'static str,
         /// The file.
         path: PathBuf,
@@ -20,7 +20,7 @@ pub enum TlsError {
     /// The file exceeds the size limit.
     #[error("the {what} {} is larger than {max_bytes} bytes; see whether it is the right file", path.display())]
     Size {
-        /// The setting.
+        /// The setting that names the file.
         what: &'static str,
         /// The file.
         path: PathBuf,
@@ -30,7 +30,7 @@ pub enum TlsError {
     /// The file's content is invalid.
     #[error("the {what} {} {why}", path.display())]
     Content {
-        /// The setting.
+        /// The setting that names the file.
         what: &'static str,
         /// The file.
         path: PathBuf,
@@ -40,7 +40,7 @@ pub enum TlsError {
     /// A required setting is missing.
     #[error("tls: {0}")]
     Missing(&'static str),
-    /// A certificate or key could not be made.
+    /// A certificate or key could not be generated.
     #[error("make a certificate: {0}")]
     Make(String),
 }

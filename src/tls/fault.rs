@@ -1,4 +1,4 @@
-//! What keeps two agents from speaking TLS with each other, in words for an operator.
+//! TLS failures between agents, with messages for the operator.
 //!
 //! The side that rejects a connection knows the exact cause. The other side only receives a
 //! one-byte TLS alert, so its message lists what that alert can mean.
@@ -7,7 +7,7 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// The reason code of every TLS fault, in the log and in refusals.
+/// The reason code for all TLS faults, in logs and in RPC rejections.
 const CODE: &str = "tls-mismatch";
 
 /// Why a connection failed because of TLS.
@@ -44,7 +44,7 @@ pub enum Fault {
     /// The other agent rejected our certificate.
     #[error("it rejected this agent's certificate: {0}")]
     Ours(String),
-    /// The other agent called as a server, with a certificate that is not a server's.
+    /// The peer acted as a server, but did not present a server certificate.
     #[error(
         "a server must present a certificate for {0}, but this certificate is for another name; \
          create one with `quorate tls cert create -server`"
@@ -62,18 +62,18 @@ impl Fault {
         inner.downcast_ref::<Error>().map(Self::of)
     }
 
-    /// The TLS fault behind a service's refusal, if any.
+    /// Parses an RPC rejection written by [`Self::as_refusal`]; `None` if it is unrelated to TLS.
     pub fn of_refusal(reason: &str) -> Option<Self> {
         let told = reason.strip_prefix(CODE)?.trim_start_matches(": ");
         Some(Self::Ours(told.to_owned()))
     }
 
-    /// The fault as a refusal, from which the other side reads it back.
+    /// Formats the fault as an RPC rejection, which the peer parses with [`Self::of_refusal`].
     pub fn as_refusal(&self) -> String {
         format!("{CODE}: {self}")
     }
 
-    /// What an error of the handshake means.
+    /// Classifies a handshake error.
     pub(super) fn of_handshake(error: &io::Error) -> Self {
         Self::of_io(error).unwrap_or_else(|| match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
@@ -155,7 +155,8 @@ fn certificate(why: &CertificateError) -> String {
     }
 }
 
-/// The first few names that a certificate is for; a stranger's certificate may have thousands.
+/// Lists only the first few names of a certificate, because an untrusted peer may present
+/// thousands.
 fn names(presented: &[String]) -> String {
     const SHOWN: usize = 4;
     if presented.is_empty() {

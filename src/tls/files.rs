@@ -11,13 +11,13 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::TlsError;
 use crate::host::open_regular;
 
-/// The largest file that is read, in bytes. A bundle of all public CAs is a quarter of this size.
+/// Maximum file size, in bytes. A bundle of all public CAs is a quarter of this size.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The name of a setting, for messages.
 pub(super) type What = &'static str;
 
-/// Reads a file whole.
+/// Reads a whole file, up to the size limit.
 pub(super) fn read(what: What, path: &Path) -> Result<Vec<u8>, TlsError> {
     let mut bytes = Vec::new();
     open_regular(path)
@@ -46,7 +46,7 @@ pub(super) fn content(what: What, path: &Path, why: impl Into<String>) -> TlsErr
     }
 }
 
-/// The certificates of a file; at least one.
+/// Reads the certificates in a PEM file. Fails if there are none.
 pub(super) fn certificates(
     what: What,
     path: &Path,
@@ -65,7 +65,7 @@ pub(super) fn certificates(
     }
 }
 
-/// The files of a folder, sorted by name, or just `path` if it is not a folder.
+/// The files of a directory, sorted by name, or just `path` if it is not a directory.
 fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -88,7 +88,7 @@ fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
 /// The setting that names the certificates of a CA.
 const CA: What = "ca_file";
 
-/// The certificates that are trusted: of a file, or of all files in a folder.
+/// Reads the trusted certificates from a file, or from all files in a directory.
 pub(super) fn trusted(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let mut found = Vec::new();
     for file in files(CA, path)? {

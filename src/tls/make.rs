@@ -21,7 +21,8 @@ use super::{TlsError, files};
 
 /// How far a certificate's validity is backdated, to allow for clock skew.
 const BACKDATED: Duration = Duration::from_mins(5);
-/// The longest validity, in days. Keeps the expiry year within the four digits that X.509 allows.
+/// Maximum validity period, in days. Keeps the expiry year within the four digits that X.509
+/// allows.
 const DAYS_MAX: u32 = 36_500;
 
 /// A certificate and its key, in PEM.
@@ -59,17 +60,17 @@ pub struct Wish {
     pub name: String,
     /// How long the certificate is valid, in days.
     pub days: u32,
-    /// More DNS names.
+    /// Additional DNS names for the certificate.
     pub dns_names: Vec<String>,
-    /// More addresses.
+    /// Additional IP addresses for the certificate.
     pub addresses: Vec<IpAddr>,
 }
 
 impl Ca {
-    /// Makes the CA.
+    /// Generates the CA's key and self-signed certificate.
     ///
     /// # Errors
-    /// A name that cannot be in a certificate, or a time that is too long.
+    /// A name is not valid in a certificate, or the validity period is out of range.
     pub fn make(&self) -> Result<Made, TlsError> {
         let mut params = params(&self.common_name, self.days)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -95,7 +96,7 @@ impl Ca {
 }
 
 impl Wish {
-    /// Makes the certificate, signed by the CA whose files these are.
+    /// Generates a key and a certificate, signed by the given CA.
     ///
     /// # Errors
     /// A file that cannot be used, or a name that cannot be in a certificate.
@@ -185,7 +186,7 @@ fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
 
 /// Reads a key in PKCS 8, or a P-256 key in SEC 1, which is what Consul's `tls ca create` writes.
 fn signing_key(pem: &str) -> Option<KeyPair> {
-    /// What PKCS 8 puts before the 121 bytes of a P-256 key in SEC 1: version, algorithm and curve.
+    /// The PKCS 8 header (version, algorithm and curve) that wraps a 121-byte SEC 1 P-256 key.
     const P256: &[u8] = b"\x30\x81\x93\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
                           \x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x04\x79";
     match PrivateSec1KeyDer::from_pem_slice(pem.as_bytes()) {

@@ -27,18 +27,18 @@ type Own = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 pub(super) struct Material {
     /// For incoming connections; `None` if this agent cannot accept TLS.
     pub(super) server: Option<Arc<ServerConfig>>,
-    /// Plaintext callers are rejected.
+    /// Whether incoming plaintext connections are rejected.
     pub(super) is_strict: bool,
     /// For outgoing connections; `None` if they are plaintext.
     pub(super) client: Option<Arc<ClientConfig>>,
-    /// The name that a server's certificate is for.
+    /// The name that a server's certificate must be valid for.
     pub(super) server_name: Option<ServerName<'static>>,
-    /// A caller that acts as a server must present a certificate for `server_name`.
+    /// Whether a connecting peer must present a certificate for `server_name` to act as a server.
     pub(super) asks_callers_for_name: bool,
 }
 
 impl Material {
-    /// Reads and checks everything.
+    /// Reads and validates the configured certificates and key.
     pub(super) fn load(settings: &Settings) -> Result<Self, TlsError> {
         let roots = settings.ca_file.as_deref().map(files::roots).transpose()?;
         let own = match (&settings.cert_file, &settings.key_file) {
@@ -102,7 +102,7 @@ impl Loader<'_> {
             let roots = self.roots("verify_incoming needs ca_file")?;
             let provider = Arc::clone(&self.provider);
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
-                // Do not reveal the list of trusted CAs to unauthenticated callers.
+                // Do not reveal the list of trusted CAs to unauthenticated peers.
                 .clear_root_hint_subjects()
                 .build()
                 .map_err(|error| self.unfit_roots(&error.to_string()))?;

@@ -92,12 +92,13 @@ impl Tls {
         self.material.load().is_strict
     }
 
-    /// Says whether connections are dialled with TLS.
+    /// Whether outgoing connections use TLS.
     pub fn dials_tls(&self) -> bool {
         self.material.load().client.is_some()
     }
 
-    /// Records a failed connection and logs it, with a rate limit.
+    /// Records a failed connection and logs it, with a rate limit. `is_caller` is true if the peer
+    /// opened the connection.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
         self.troubles.note(addr, is_caller, fault);
     }

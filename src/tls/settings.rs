@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::types::Datacenter;
 
-/// The oldest version allowed. rustls has none older than these.
+/// The minimum TLS version. rustls supports nothing older than 1.2.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum MinVersion {
     /// TLS 1.2.
@@ -33,15 +33,15 @@ pub struct Settings {
     pub cert_file: Option<PathBuf>,
     /// The key of the certificate.
     pub key_file: Option<PathBuf>,
-    /// The oldest version.
+    /// The minimum TLS version.
     pub min_version: MinVersion,
-    /// Callers have to speak TLS and to show a certificate of the CA.
+    /// Incoming connections must use TLS and present a certificate signed by the CA.
     pub verify_incoming: bool,
-    /// Connections are dialled with TLS, and the listener has to show a certificate of the CA.
+    /// Outgoing connections use TLS, and the peer must present a certificate signed by the CA.
     pub verify_outgoing: bool,
     /// An agent that acts as a server must present a certificate for `server_name`.
     pub verify_server_hostname: bool,
-    /// The name of a server of this datacenter.
+    /// The name in server certificates: `server.<datacenter>.consul`.
     pub server_name: String,
 }
 

@@ -1,4 +1,4 @@
-//! Upgrades incoming and outgoing streams to TLS, and rejects plaintext callers with an alert.
+//! Upgrades incoming and outgoing streams to TLS, and rejects plaintext peers with an alert.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,28 +15,29 @@ use super::material::Material;
 use super::{Fault, Tls};
 use crate::host::Stream;
 
-/// What every TLS connection begins with: the type of a handshake record (RFC 8446, 5.1).
+/// The first byte of every TLS connection: the handshake record type (RFC 8446, 5.1).
 pub const TLS_FIRST_BYTE: u8 = 0x16;
-/// What an alert begins with (RFC 8446, 5.1).
+/// The first byte of an alert record (RFC 8446, 5.1).
 const ALERT_FIRST_BYTE: u8 = 0x15;
-/// An unencrypted fatal `handshake_failure` alert, which is sent to plaintext callers.
+/// An unencrypted fatal `handshake_failure` alert, which is sent to plaintext peers.
 const ALERT: [u8; 7] = [ALERT_FIRST_BYTE, 3, 3, 0, 2, 2, 40];
-/// How long a rejected caller gets to read the reason: a few intercontinental round trips.
+/// How long a rejected peer gets to read the reason: a few intercontinental round trips.
 const LINGER: Duration = Duration::from_secs(1);
-/// How many bytes a rejected caller may send meanwhile: more than a handshake with any certificate.
+/// Maximum number of bytes drained from a rejected peer before closing. Larger than any handshake,
+/// including certificates.
 const LINGER_BYTES: u64 = 64 << 10;
 
 /// An accepted, encrypted connection.
 #[derive(Debug)]
 pub struct Accepted {
-    /// What to read from and to write to.
+    /// The stream for application data.
     pub stream: Stream,
-    /// Whether the caller may act as a server: it has a server certificate, or none is required.
+    /// Whether the peer may act as a server: it has a server certificate, or none is required.
     pub may_be_server: bool,
 }
 
 impl Tls {
-    /// Starts TLS on an outgoing stream, if configured. Sets no time limit.
+    /// Starts TLS on an outgoing stream, if configured. Sets no timeout.
     ///
     /// # Errors
     /// The handshake failed. A rejection of our certificate may only appear on the first read.
@@ -52,10 +53,10 @@ impl Tls {
     }
 
     /// Starts TLS on an accepted stream whose first byte, [`TLS_FIRST_BYTE`], was read. Sets no
-    /// time limit.
+    /// timeout.
     ///
     /// # Errors
-    /// The handshake failed. The caller has been sent the reason and given time to read it.
+    /// The handshake failed. The peer has been sent the reason and given time to read it.
     pub async fn accept(&self, stream: Stream) -> Result<Accepted, Fault> {
         let material = self.material.load_full();
         let Some(config) = &material.server else {
@@ -80,7 +81,7 @@ impl Tls {
         }
     }
 
-    /// The name that a server's certificate is for, for messages.
+    /// The name that a server's certificate must be valid for, for use in error messages.
     pub fn server_name(&self) -> String {
         let material = self.material.load();
         let name = material.server_name.as_ref();
@@ -88,7 +89,7 @@ impl Tls {
             .unwrap_or_default()
     }
 
-    /// Whether a plaintext caller may act as a server.
+    /// Whether a peer that connects in plaintext may act as a server.
     pub fn lets_plain_be_server(&self) -> bool {
         !self.material.load().asks_callers_for_name
     }
@@ -109,14 +110,14 @@ impl Material {
     }
 }
 
-/// Tells a plaintext caller that TLS is required.
+/// Sends an alert to a peer that connected in plaintext, to signal that TLS is required.
 pub async fn alert(stream: &mut Stream) {
     if stream.write_all(&ALERT).await.is_ok() {
         linger(stream).await;
     }
 }
 
-/// Says whether the first byte of an answer is that of an alert.
+/// Whether a response that starts with this byte is a TLS alert.
 pub const fn is_alert(first: u8) -> bool {
     first == ALERT_FIRST_BYTE
 }

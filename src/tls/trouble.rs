@@ -16,7 +16,8 @@ const KEPT_MAX: usize = 64;
 /// A connection that failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// The other side: the address dialled, or the one it called from.
+    /// The peer's address: the destination of an outgoing connection, or the source of an incoming
+    /// one.
     pub addr: SocketAddr,
     /// True for an incoming connection, false for an outgoing one.
     pub is_caller: bool,
@@ -31,7 +32,7 @@ pub(super) struct Troubles {
     log: Mutex<LogLimiter<LogKey>>,
 }
 
-/// The peer, whether it was the caller, and the fault.
+/// The peer's IP address, whether the connection was incoming, and the fault.
 type LogKey = (IpAddr, bool, Fault);
 
 impl Troubles {

@@ -1,4 +1,4 @@
-//! An address as people write it in `retry_join`: host, and port if given.
+//! An address as written in `retry_join`: a host and an optional port.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -6,22 +6,22 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest host name of DNS, in characters (RFC 1035, section 2.3.4).
+/// Maximum length of a DNS name, in characters (RFC 1035, section 2.3.4).
 const HOST_CHARS_MAX: usize = 253;
 
-/// A text that is not an address.
+/// A string that is not an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not an address: {why}")]
 pub struct AddressError {
-    /// The text as given.
+    /// The rejected input.
     pub text: String,
-    /// What is wrong with it.
+    /// Why the address is invalid.
     pub why: &'static str,
 }
 
 /// A host (an IP address or a DNS name) with an optional port and an optional node name.
 ///
-/// Takes the forms that Consul takes: `10.0.0.5`, `10.0.0.5:8401`, `[2001:db8::5]`,
+/// Accepts the same forms as Consul: `10.0.0.5`, `10.0.0.5:8401`, `[2001:db8::5]`,
 /// `[2001:db8::5]:8301`, `2001:db8::5`, `name.example.org`, `name.example.org:8301`, and any of
 /// them after `node-name/`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -127,10 +127,10 @@ fn is_range(network: &str, bits: &str) -> bool {
         && bits.bytes().all(|b| b.is_ascii_digit())
 }
 
-/// Host and port text.
+/// The host, and the unparsed port if there is one.
 type Place<'a> = (&'a str, Option<&'a str>);
 
-/// Cuts `host:port`, `[v6]:port`, `[v6]` and a bare IPv6 address into host and port text.
+/// Splits `host:port`, `[v6]:port`, `[v6]` or a bare IPv6 address into host and port.
 fn split_port(place: &str) -> Result<Place<'_>, &'static str> {
     if let Some(rest) = place.strip_prefix('[') {
         let (host, after) = rest.split_once(']').ok_or("no closing bracket")?;

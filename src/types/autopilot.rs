@@ -13,17 +13,17 @@ pub struct AutopilotConfig {
     /// A server that the leader has not heard from for longer than this is unhealthy. Default 200
     /// ms.
     pub last_contact_threshold: Duration,
-    /// A server that lacks more log entries than this is unhealthy. Default 250.
+    /// A server that trails the leader by more log entries than this is unhealthy. Default 250.
     pub max_trailing_logs: u64,
     /// Dead servers are not removed if that would leave fewer voters than this. Default 0.
     pub min_quorum: u64,
-    /// How long a new server has to be healthy before it votes. Default 10 s.
+    /// How long a new server has to be healthy before it is promoted to voter. Default 10 s.
     pub server_stabilization_time: Duration,
-    /// Kept for Consul's tools, without effect: a feature of its Enterprise build. Default empty.
+    /// A Consul Enterprise setting, stored for compatibility but ignored. Default empty.
     pub redundancy_zone_tag: String,
-    /// Kept for Consul's tools, without effect. Default false.
+    /// Stored for compatibility with Consul's tools, but ignored. Default false.
     pub disable_upgrade_migration: bool,
-    /// Kept for Consul's tools, without effect. Default empty.
+    /// Stored for compatibility with Consul's tools, but ignored. Default empty.
     pub upgrade_version_tag: String,
 }
 

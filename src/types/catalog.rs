@@ -1,7 +1,7 @@
-//! What the catalogue holds about a service and a health check, wherever it was registered.
+//! Services and health checks as stored in the catalogue.
 //!
 //! Fields that are only stored and returned, such as a proxy's settings, are JSON strings, because
-//! postcard, the format of the log and the server port, cannot encode untyped values.
+//! postcard, the format of the raft log and of RPCs, cannot encode untyped values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,7 +43,7 @@ pub struct Service {
     pub locality: Option<Locality>,
 }
 
-/// An address of a service under a name of its own.
+/// A tagged address of a service, such as its `lan` or `wan` address.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceAddress {
     /// IP address or host name.
@@ -75,7 +75,7 @@ impl Default for Weights {
 pub struct Locality {
     /// The region.
     pub region: String,
-    /// The zone in it.
+    /// The zone within the region.
     pub zone: String,
 }
 
@@ -84,21 +84,21 @@ pub struct Locality {
 pub struct Check {
     /// Identifies the check on its node; case-insensitive.
     pub id: String,
-    /// Name for people.
+    /// The human-readable name.
     pub name: String,
     /// The latest status.
     pub status: Health,
-    /// A note for people.
+    /// Free-form notes for operators.
     pub notes: String,
     /// The latest output.
     pub output: String,
     /// The service that the check belongs to; empty for a check of the node.
     pub service_id: String,
-    /// The type of check, such as `http` or `ttl`; empty if its agent does not say.
+    /// The type of check, such as `http` or `ttl`; empty if none was registered.
     pub kind: String,
-    /// Time between two runs, as it was written.
+    /// The interval between runs, as a duration string such as `10s`.
     pub interval: String,
-    /// Longest time of a run, as it was written.
+    /// The timeout of one run, as a duration string.
     pub timeout: String,
     /// The port on which a proxy exposes the check; 0 if there is none.
     pub exposed_port: u16,
@@ -106,12 +106,12 @@ pub struct Check {
     pub definition: String,
 }
 
-/// What a check found. The order is from good to bad.
+/// The result of a check, ordered from best to worst.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum Health {
-    /// All is well.
+    /// The service or node is healthy.
     Passing,
     /// The service or node works, but needs attention.
     Warning,
@@ -137,11 +137,11 @@ impl fmt::Display for Health {
     }
 }
 
-/// A text that is not the state of a check.
+/// A string that is not the state of a check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not passing, warning or critical")]
 pub struct HealthError {
-    /// The text as given.
+    /// The rejected input.
     pub text: String,
 }
 

@@ -31,7 +31,7 @@ pub struct Coordinate {
 }
 
 impl Coordinate {
-    /// The coordinate of a node that has measured nothing, as in Consul.
+    /// The initial coordinate of a node, before any measurement. Matches Consul's.
     pub(crate) fn initial() -> Self {
         Self {
             vec: vec![Real(0.0); 8],
@@ -41,7 +41,8 @@ impl Coordinate {
         }
     }
 
-    /// The most seconds by which an estimate changes if a node moves from here to `other`.
+    /// An upper bound, in seconds, on how much a round-trip estimate changes when a node moves from
+    /// this coordinate to `other`.
     pub(crate) fn shift(&self, other: &Self) -> f64 {
         let offset = |it: &Self| it.height.0 + it.adjustment.0;
         self.apart(other) + (offset(self) - offset(other)).abs()
@@ -52,7 +53,8 @@ impl Coordinate {
         differences.map(|it| it * it).sum::<f64>().sqrt()
     }
 
-    /// The estimated round trip to another node; none if the two cannot be compared.
+    /// The estimated round-trip time to another node; `None` if the dimensions differ or the result
+    /// is not a valid duration.
     pub fn distance(&self, other: &Self) -> Option<Duration> {
         if self.vec.len() != other.vec.len() {
             return None;

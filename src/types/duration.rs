@@ -1,8 +1,7 @@
 //! Reads and writes durations the way Consul's clients write them.
 //!
-//! Pure. The grammar is that of Go's `time.ParseDuration` (its package documentation): a sign, then
-//! one or more decimal numbers, each with a unit. A bare number other than `0` has no unit and is
-//! refused.
+//! The grammar is the one documented for Go's `time.ParseDuration`: an optional sign, then one or
+//! more decimal numbers, each with a unit. A bare number other than `0` has no unit and is refused.
 
 use std::time::Duration;
 
@@ -18,7 +17,8 @@ const UNITS: &[(&str, u128)] = &[
     ("h", 3_600_000_000_000),
 ];
 
-/// More digits than any duration needs, and few enough that the arithmetic cannot overflow.
+/// Maximum number of digits on each side of the decimal point. Enough for any duration, and few
+/// enough that the arithmetic cannot overflow.
 const DIGITS_MAX: usize = 20;
 
 /// Parses a duration. `0` needs no unit, and negative durations are errors.
@@ -74,7 +74,8 @@ fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
     Ok((whole * scale + part * scale / places, rest))
 }
 
-/// Parses a duration of the API, where a negative one counts as zero; `None` if it is invalid.
+/// Parses a duration from an API request, treating negative values as zero; `None` if it is
+/// invalid.
 pub(crate) fn parse(text: &str) -> Option<Duration> {
     match text.strip_prefix('-') {
         Some(rest) => parse_unsigned(rest).ok().map(|_| Duration::ZERO),
@@ -82,7 +83,7 @@ pub(crate) fn parse(text: &str) -> Option<Duration> {
     }
 }
 
-/// Writes a duration as Go does: hours, minutes and seconds, or below a second one smaller unit.
+/// Formats a duration as Go does, such as `1h1m1s`, or `15.25ms` if it is under a second.
 pub(crate) fn format(time: Duration) -> String {
     let fraction = |whole: u128, digits: usize, unit: &str| {
         let text = format!("{whole:0width$}", width = digits + 1);
@@ -113,7 +114,8 @@ pub(crate) fn format(time: Duration) -> String {
     }
 }
 
-/// Formats a duration in the largest unit without a fraction. [`parse`] can read it.
+/// Formats a duration in the largest unit that divides it exactly, such as `90s` or `2h`. [`parse`]
+/// accepts the result.
 pub(crate) fn format_short(time: Duration) -> String {
     let nanos = time.as_nanos();
     let fits = |(_, scale): &&(&str, u128)| nanos.is_multiple_of(*scale);

@@ -1,4 +1,4 @@
-//! JSON objects as programs written for Consul send them, and as its configuration files hold them.
+//! Lenient parsing of the JSON objects in Consul API requests and configuration files.
 //!
 //! Field names ignore case and underscores: `ServiceID`, `serviceid` and `service_id` are one
 //! field. `null` counts as absent. Numbers and booleans may be strings, a single value may stand
@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::{duration, parse_switch};
 
-/// A field that does not hold what it should. Names the field, never its value.
+/// A field has an invalid value. The error names the field, but never includes the value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {expected} is expected, not {found}")]
 pub struct LooseError {
@@ -23,7 +23,7 @@ pub struct LooseError {
     pub found: &'static str,
 }
 
-/// An object whose fields are taken out one by one.
+/// A leniently parsed JSON object. Reading a field removes it, so unknown fields are left over.
 #[derive(Debug, Clone, Default)]
 pub struct Loose {
     fields: Map<String, Value>,
@@ -57,14 +57,14 @@ impl Loose {
         format!("{}{name}", self.within)
     }
 
-    /// Takes a field out as it is.
+    /// Removes a field and returns its raw value; `None` if it is absent or null.
     pub fn take(&mut self, name: &str) -> Option<Value> {
         let known = self.fields.keys().find(|known| is_same(known, name))?;
         let known = known.clone();
         self.fields.remove(&known).filter(|value| !value.is_null())
     }
 
-    /// Whether a field is there and is not null.
+    /// Whether a field is present and is not null.
     pub fn has(&self, name: &str) -> bool {
         let mut fields = self.fields.iter();
         fields.any(|(known, value)| is_same(known, name) && !value.is_null())
@@ -126,7 +126,7 @@ impl Loose {
         }
     }
 
-    /// A duration; none if it is not there or empty.
+    /// A duration; `None` if absent or empty.
     ///
     /// # Errors
     /// The value is not a duration.
@@ -182,7 +182,7 @@ impl Loose {
         texts.collect()
     }
 
-    /// An object; none if it is not there.
+    /// A nested object; `None` if absent.
     ///
     /// # Errors
     /// The value is not an object.
@@ -192,7 +192,7 @@ impl Loose {
         value.map(|value| Self::within(value, within)).transpose()
     }
 
-    /// A list of objects; empty if it is not there.
+    /// A list of objects; empty if absent.
     ///
     /// # Errors
     /// An element is not an object.

@@ -12,7 +12,7 @@ use super::{ClusterId, Datacenter, NodeId, NodeName, RaftId};
 pub struct Announcement {
     /// The member's node id.
     pub node_id: NodeId,
-    /// The name the member goes by.
+    /// The member's node name.
     pub name: NodeName,
     /// The datacenter the member is in.
     pub datacenter: Datacenter,
@@ -21,7 +21,7 @@ pub struct Announcement {
     pub generation: u64,
     /// Counts the changes to the announcement within one run.
     pub version: u64,
-    /// Where the member's gossip listens, over UDP and TCP.
+    /// The member's gossip address, for both UDP and TCP.
     pub gossip_addr: SocketAddr,
     /// Version of the program, such as `0.1.0`.
     pub build: String,
@@ -49,7 +49,7 @@ impl Announcement {
 /// The mode of an agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// Keeps no state; forwards to servers.
+    /// Holds no replicated state, and forwards requests to servers.
     Client,
     /// Takes part in consensus.
     Server(ServerRole),
@@ -58,26 +58,26 @@ pub enum Role {
 /// The additional fields in a server's announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerRole {
-    /// The raft node of this data directory.
+    /// The server's raft id, which is tied to its data directory.
     pub raft_id: RaftId,
-    /// Where it answers requests and raft messages; port 8300 by default.
+    /// The address for RPCs and raft messages; port 8300 by default.
     pub rpc_addr: SocketAddr,
     /// `bootstrap_expect`, if it was given.
     pub expect: Option<u32>,
-    /// It was started with `-bootstrap`.
+    /// Whether the server was started with `-bootstrap`.
     pub bootstrap: bool,
 }
 
 /// How gossip sees a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum MemberStatus {
-    /// The member answers.
+    /// The member responds to probes.
     Alive,
-    /// The member said that it is about to leave.
+    /// The member announced that it is about to leave.
     Leaving,
     /// The member left, voluntarily or through `force-leave`.
     Left,
-    /// The member does not answer and did not say that it leaves.
+    /// The member stopped responding without announcing a leave.
     Failed,
 }
 
@@ -92,7 +92,7 @@ impl MemberStatus {
         }
     }
 
-    /// The word that `members` prints.
+    /// The status as the `members` command prints it.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Alive => "alive",

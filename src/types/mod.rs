@@ -1,8 +1,9 @@
 //! Types that all modules share: ids, names, addresses and member announcements.
 //!
-//! Pure: no I/O, no clock, no randomness. Ids are minted elsewhere and handed in.
+//! This module uses no I/O, clock or randomness. Callers supply the random bits for new ids.
 
-/// The version of Consul whose API and configuration this program speaks; its clients compare it.
+/// The Consul version whose API and configuration Quorate implements. Consul's clients check this
+/// version.
 pub const CONSUL_VERSION: &str = "1.21.4";
 
 mod address;

@@ -1,20 +1,21 @@
-//! Names that people give: of a node and of a datacenter.
+//! Validated node and datacenter names.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name allowed, in bytes: memberlist's own bound for a node name is 128.
+/// Maximum length of a name, in bytes. Matches the node name limit of memberlist, Consul's gossip
+/// library.
 const NAME_BYTES_MAX: usize = 128;
 
 /// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// The name has no character.
+    /// The name is empty.
     #[error("a name must not be empty")]
     Empty,
-    /// The name has more bytes than the bound.
+    /// The name exceeds the length limit.
     #[error("a name of {len} bytes is longer than {NAME_BYTES_MAX}")]
     Long {
         /// Length as given, in bytes.
@@ -27,7 +28,7 @@ pub enum NameError {
         name: String,
         /// The first invalid character.
         found: char,
-        /// What may be written instead.
+        /// A hint that lists the allowed characters.
         allowed: &'static str,
     },
 }
@@ -65,7 +66,7 @@ impl NodeName {
         &self.0
     }
 
-    /// Says whether both names mean the same node: letters of either case are equal.
+    /// Whether both names refer to the same node, ignoring ASCII case.
     pub fn is_same(&self, other: &Self) -> bool {
         self.0.eq_ignore_ascii_case(&other.0)
     }

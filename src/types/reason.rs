@@ -1,8 +1,8 @@
 //! The list of all reason codes, which say whether an agent is ready and, if not, why.
 //!
-//! A code is stable: operators, scripts, tests and metric labels rely on it. The prose is derived
-//! from the code, never the other way round, and may change. The page "What the codes mean" is made
-//! from this list.
+//! Codes are stable, because operators, scripts, tests and metric labels rely on them. Their
+//! descriptions may change, and are never parsed. The manual page "What the codes mean" is
+//! generated from this list.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,20 +10,20 @@ use std::str::FromStr;
 /// The category of a reason. Each is a section of the page "What the codes mean".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
-    /// Nothing is wrong, or the condition ends by itself.
+    /// Nothing is wrong, or the condition is transient.
     Well,
     /// No other agent was found.
     Finding,
-    /// Others were found, and one side refuses the other.
+    /// Other agents were found, but they reject this agent or it rejects them.
     Refused,
-    /// Servers were found, and there is no cluster yet.
+    /// Servers were found, but the cluster has not been bootstrapped yet.
     Founding,
-    /// There is a cluster, and it does not serve.
+    /// A cluster exists, but requests cannot be served.
     Serving,
 }
 
 impl Stage {
-    /// The heading of the chapter.
+    /// The heading of this category's section in the manual.
     pub const fn heading(self) -> &'static str {
         match self {
             Self::Well => "Nothing is wrong, or it passes by itself",
@@ -39,7 +39,7 @@ impl Stage {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a reason code in this version")]
 pub struct ReasonError {
-    /// The text.
+    /// The rejected input.
     pub text: String,
 }
 
@@ -52,7 +52,7 @@ macro_rules! reasons {
         }
 
         impl Reason {
-            /// Every reason, in the order of the page.
+            /// All reasons, in the order in which the manual lists them.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
             /// The stable code.
@@ -60,7 +60,7 @@ macro_rules! reasons {
                 match self { $(Self::$name => $code,)* }
             }
 
-            /// One sentence for people, without its full stop.
+            /// A one-sentence description, without a trailing full stop.
             pub const fn prose(self) -> &'static str {
                 match self { $(Self::$name => $meaning,)* }
             }
@@ -70,7 +70,7 @@ macro_rules! reasons {
                 match self { $(Self::$name => $advice,)* }
             }
 
-            /// What sort of reason it is.
+            /// The reason's category.
             pub const fn stage(self) -> Stage {
                 match self { $(Self::$name => Stage::$stage,)* }
             }

@@ -1,4 +1,4 @@
-//! Sessions: what holds locks on keys, and ends when its node or one of its checks fails.
+//! Sessions, which hold locks on keys and are invalidated when their node or a check fails.
 
 use std::time::Duration;
 
@@ -6,24 +6,24 @@ use serde::{Deserialize, Serialize};
 
 use super::SessionId;
 
-/// A session as it was asked for.
+/// A session, with the settings that it was created with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// The session's id.
     pub id: SessionId,
-    /// Name for people; may be empty.
+    /// The human-readable name; may be empty.
     pub name: String,
     /// The node that the session depends on.
     pub node: String,
-    /// How long nobody may take its locks after it was ended by a failure.
+    /// How long the session's locks cannot be reacquired after a failure has invalidated it.
     pub lock_delay: Duration,
-    /// What becomes of the keys that the session locked.
+    /// What happens to the locked keys when the session ends.
     pub behavior: SessionBehavior,
-    /// The session ends unless it is renewed within this time; `None` if it does not expire.
+    /// The session expires unless it is renewed within this time; `None` if it has no TTL.
     pub ttl: Option<Duration>,
-    /// The TTL as it was written.
+    /// The TTL string as the client sent it.
     pub ttl_text: String,
-    /// Checks of its node that end it when they are critical.
+    /// Node-level checks that end the session when they are critical.
     pub node_checks: Vec<String>,
     /// Service checks on the session's node that end the session when they are critical.
     pub service_checks: Vec<String>,
@@ -32,7 +32,7 @@ pub struct Session {
 /// What becomes of locked keys when their session ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionBehavior {
-    /// The keys are unlocked and stay.
+    /// The keys are unlocked but not deleted.
     #[default]
     Release,
     /// The keys are deleted.

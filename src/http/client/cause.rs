@@ -1,4 +1,4 @@
-//! Why a request failed. The texts are Consul's and Go's, because users search for them.
+//! Client errors. Messages match Consul's and Go's, because users search for them.
 
 use std::error::Error;
 use std::io;
@@ -29,7 +29,7 @@ pub enum ClientError {
     Address {
         /// The given address.
         address: String,
-        /// What is wrong with it, and what to write instead.
+        /// What is wrong with the address, and what to write instead.
         why: &'static str,
     },
     /// A key that cannot be part of a URL.
@@ -41,7 +41,7 @@ pub enum ClientError {
     /// A token that cannot be sent in a header.
     #[error("the token holds a character that cannot be sent in a header")]
     Token,
-    /// The request could not be sent, or the answer not be read. The text is Go's.
+    /// Sending the request or reading the response failed. The message matches Go's.
     #[error("{verb} \"{url}\": {why}")]
     Sent {
         /// The method: Get, Put, Post or Delete.
@@ -67,7 +67,7 @@ pub enum ClientError {
         /// How long the client waited, in seconds.
         seconds: u64,
     },
-    /// The agent answered with another status than 200. The text is Consul's.
+    /// The agent responded with a status other than 200. The message matches Consul's.
     #[error("Unexpected response code: {status} ({body})")]
     Status {
         /// The status code.
@@ -75,7 +75,8 @@ pub enum ClientError {
         /// The body as text.
         body: String,
     },
-    /// The answer does not have the form of the API: another program listens at this address.
+    /// The response is not in the API's format, probably because another program listens at this
+    /// address.
     #[error("answer of {url} is not what the API gives: {why}")]
     Shape {
         /// The URL.
@@ -85,8 +86,8 @@ pub enum ClientError {
     },
 }
 
-/// The innermost cause of an error. If the connection failed, it is in Go's words, for which users
-/// search. `socket` is the unix socket, if the agent is reached by one.
+/// Describes the root cause of an error. Connection failures use Go's wording, which users search
+/// for. `socket` is the agent's Unix socket, if one is used.
 pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String {
     let mut cause: &dyn Error = error;
     while let Some(inner) = cause.source() {
@@ -134,7 +135,7 @@ fn tls_in<'a>(mut error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error>
     }
 }
 
-/// Why the TLS handshake failed, and what to do. The text begins with Go's words.
+/// Describes a failed TLS handshake: Go's error message, followed by advice.
 fn of_tls(error: &rustls::Error) -> String {
     use rustls::Error as E;
     match error {

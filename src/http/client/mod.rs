@@ -30,20 +30,18 @@ use crate::tls;
 /// The default address of the agent.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:8500";
 
-/// The largest answer in bytes. Chosen: enough for every key of a store of reasonable size.
+/// Maximum response size in bytes. Large enough to list every key of a reasonably sized KV store.
 const ANSWER_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Time limit for the connection. Chosen: the agent is usually on the same machine, and two lost
-/// packets, which are repeated after 1 and 3 s, are tolerated. It is shorter than the time after
-/// which an agent counts as hanging, so that error is only reported if the agent accepted the
-/// connection.
+/// Connect timeout. The agent is usually local, and this allows for two lost packets (retransmitted
+/// after 1 and 3 s). It is shorter than the hang detection timeout, so [`ClientError::Silent`] is
+/// reported only if the agent accepted the connection.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// Time limit for a request if the agent is alive. A graceful leave takes longest, up to half a
-/// minute.
+/// Request timeout for a responsive agent. The slowest request, a graceful leave, takes up to 30 s.
 const ANSWER_WITHIN: Duration = Duration::from_mins(2);
 
-/// A token that is sent with each request. It is never shown.
+/// A token that is sent with each request. It is redacted in `Debug` output.
 #[derive(Clone)]
 pub struct Token(String);
 
@@ -68,7 +66,7 @@ pub struct Access {
     pub address: Option<String>,
     /// Use TLS even if the address doesn't begin with `https://`.
     pub wants_tls: bool,
-    /// Which certificates are trusted, and which one is sent.
+    /// The trusted CAs and the client certificate.
     pub tls: tls::Caller,
     /// The token for each request.
     pub token: Option<Token>,
@@ -87,7 +85,7 @@ pub struct Client {
     patience: Patience,
 }
 
-/// An answer with status 200.
+/// A response with status 200.
 #[derive(Debug, Clone)]
 pub struct Got {
     url: String,
@@ -96,7 +94,7 @@ pub struct Got {
 }
 
 impl Got {
-    /// The index for a blocking read that waits for the next change; 0 if the answer has none.
+    /// The `X-Consul-Index` header, for the next blocking query; 0 if the header is missing.
     pub const fn index(&self) -> u64 {
         self.index
     }
@@ -104,7 +102,7 @@ impl Got {
     /// Like [`Self::json`], with null for an empty body.
     ///
     /// # Errors
-    /// [`ClientError::Shape`] if it is not the expected JSON.
+    /// [`ClientError::Shape`] if the body is not the expected JSON.
     pub fn json_or_null(&self) -> Result<serde_json::Value, ClientError> {
         if self.body.is_empty() {
             return Ok(serde_json::Value::Null);
@@ -120,7 +118,7 @@ impl Got {
     /// Parses the body as JSON.
     ///
     /// # Errors
-    /// [`ClientError::Shape`] if it is not the expected JSON.
+    /// [`ClientError::Shape`] if the body is not the expected JSON.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|error| ClientError::Shape {
             url: self.url.clone(),
@@ -207,8 +205,8 @@ impl Client {
         })
     }
 
-    /// Sends a GET request. `endpoint` is used as it is, `rest` is encoded, and parameters without
-    /// a value are sent without `=`.
+    /// Sends a GET request. The path is `endpoint` followed by the percent-encoded `rest`.
+    /// Parameters with an empty value are sent without `=`.
     ///
     /// # Errors
     /// See [`ClientError`]. Every status except 200 is an error.
@@ -239,8 +237,8 @@ impl Client {
         }
     }
 
-    /// Like [`Client::get`], but returns an empty answer with its index for status 404, so that the
-    /// caller can wait for a change.
+    /// Like [`Client::get`], but returns an empty response with its index for status 404, so that
+    /// the caller can wait for a change.
     ///
     /// # Errors
     /// See [`ClientError`]. Every status except 200 and 404 is an error.
@@ -318,7 +316,8 @@ impl Client {
             path: rest.to_owned(),
         };
         let mut url = Url::parse(&format!("{}{path}", self.base)).map_err(|_not_a_url| wrong())?;
-        // The URL parser resolves `.` and `..`, and the result would be another key.
+        // The URL parser resolves `.` and `..`. Reject such a path, as it would address a different
+        // key.
         if !url.path().ends_with(&path) {
             return Err(wrong());
         }
@@ -361,7 +360,8 @@ impl Client {
         Ok((status, got))
     }
 
-    /// Sends a request, and waits for the headers of the answer. The time limit includes its body.
+    /// Sends a request and waits for the response headers. The timeout also covers reading the
+    /// body.
     async fn begin(
         &self,
         method: Method,
@@ -399,8 +399,8 @@ impl Client {
         })
     }
 
-    /// Sends a request that an agent can always answer at once. Returns after any answer or a
-    /// refused connection.
+    /// Probes liveness with a request that an agent can always serve immediately. Returns on any
+    /// response or connection error.
     async fn touch(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
     }
@@ -416,7 +416,7 @@ const fn verb(method: &Method) -> &'static str {
     }
 }
 
-/// The whole body, or why it could not be read.
+/// Reads the whole response body, up to the size limit.
 async fn read(mut answer: Response) -> Result<Bytes, String> {
     let mut body = BytesMut::new();
     while let Some(chunk) = answer
@@ -434,7 +434,7 @@ async fn read(mut answer: Response) -> Result<Bytes, String> {
 
 #[cfg(test)]
 impl Client {
-    /// Changes the time after which an agent counts as hanging.
+    /// Overrides the hang detection timeouts.
     pub(super) const fn with_patience(
         mut self,
         before_asking: Duration,

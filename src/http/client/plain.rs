@@ -5,8 +5,8 @@ use std::sync::Arc;
 use rustls::{ClientConfig, RootCertStore};
 
 /// A TLS configuration that trusts no certificates, so that no `https` URL can be used by accident.
-/// reqwest is built with TLS for the providers, and refuses to create a client without a
-/// configuration.
+/// reqwest is built with TLS for the cloud discovery providers, and refuses to create a client
+/// without a configuration.
 ///
 /// # Errors
 /// If this build lacks the necessary cryptography, which no input can cause.

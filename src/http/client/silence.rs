@@ -1,40 +1,38 @@
-//! Distinguishes an agent that needs long for an answer from one that hangs.
+//! Distinguishes a slow request from a hung agent.
 //!
-//! A leave, a join or a blocking read may take any time, and `rpc_hold_timeout` is a setting of the
-//! agent. So requests have no time limit of their own. Instead, while a request takes long, the
-//! client sends another one that the agent can answer at once. If there is no answer to that
-//! either, the agent hangs.
+//! A short request timeout would not work: a leave, a join or a blocking query can be slow, and the
+//! client doesn't know the agent's `rpc_hold_timeout`. So while a request is pending, the client
+//! periodically sends a trivial probe request. If the probe times out, the agent is considered
+//! hung.
 
 use std::time::Duration;
 
 use tokio::time::timeout;
 
-/// How long an agent may be silent.
+/// Timeouts for detecting a hung agent.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Patience {
-    /// After this time without an answer, the client checks whether the agent is alive, and again
-    /// after each further interval.
+    /// How long to wait for the response before each liveness probe.
     pub(super) before_asking: Duration,
-    /// How long the agent may take to answer that check.
+    /// How long the agent may take to respond to a probe.
     pub(super) to_say_it_lives: Duration,
 }
 
 impl Patience {
-    /// The default limits. Chosen: an agent without a leader holds requests for 7 s, so it is
-    /// usually checked only once. If it then needs more than 4 s for a trivial answer, it is of no
-    /// use.
+    /// The default timeouts. An agent without a leader holds requests for 7 s, so it is rarely
+    /// probed more than once. An agent that needs over 4 s for a trivial request is unusable.
     pub(super) const USUAL: Self = Self {
         before_asking: Duration::from_secs(8),
         to_say_it_lives: Duration::from_secs(4),
     };
 
-    /// The time after which a silent agent is given up.
+    /// The total time until an unresponsive agent is considered hung.
     pub(super) const fn whole(self) -> Duration {
         self.before_asking.saturating_add(self.to_say_it_lives)
     }
 
-    /// Waits for `work`; `None` if the agent is silent. `lives` sends the check, and returns after
-    /// any answer or a refused connection.
+    /// Waits for `work`, or returns `None` if the agent is hung. `probe` sends a liveness probe,
+    /// and returns on any response or connection error.
     pub(super) async fn with<T>(
         self,
         work: impl Future<Output = T>,

@@ -1,4 +1,4 @@
-//! Requests whose answer is too long for memory or has no end, or that take minutes.
+//! Streaming requests, for responses that are endless, too large for memory, or very slow.
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use reqwest::{Method, Response, StatusCode};
 
 use super::{Client, ClientError, innermost, read};
 
-/// A request can only replace the client's time limit, not remove it.
+/// Stands in for "no timeout": reqwest lets a request override the client's timeout, but not remove
+/// it.
 const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
 
-/// The body of an answer with status 200, as it arrives.
+/// The body of a response with status 200, as it arrives.
 #[derive(Debug)]
 pub(crate) struct Download(Response);
 
@@ -23,7 +24,7 @@ impl Download {
 }
 
 impl Client {
-    /// Sends a request without a time limit: PUT if there is an upload, otherwise GET.
+    /// Sends a request without a timeout: PUT if there is an upload, otherwise GET.
     pub(crate) async fn stream(
         &self,
         endpoint: &str,

@@ -10,14 +10,14 @@ use super::ClientError;
 /// The address of an agent's API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Place {
-    /// The base of its URLs.
+    /// The base URL.
     pub(super) base: Url,
-    /// Its unix socket, if it is reached by one.
+    /// The agent's Unix socket, if one is used.
     pub(super) socket: Option<PathBuf>,
 }
 
-/// Parses an agent's address as people write it. If `wants_tls` is set, TLS is used even if the
-/// address begins with `http://`.
+/// Parses a user-supplied agent address. If `wants_tls` is set, TLS is used even if the address
+/// begins with `http://`.
 pub(super) fn place(address: &str, wants_tls: bool) -> Result<Place, ClientError> {
     let scheme = if wants_tls { "https" } else { "http" };
     let (text, socket) = match address.split_once("://") {
@@ -63,8 +63,8 @@ pub(super) fn is_loopback(url: &Url) -> bool {
     host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
-/// Escapes everything that a path may not contain. If a part of a key between two slashes is `.` or
-/// `..`, the slashes are escaped too, because URLs would otherwise resolve these parts.
+/// Percent-encodes a path. If any segment is `.` or `..`, the slashes are encoded too, so that URL
+/// parsing doesn't resolve those segments.
 pub(in crate::http) fn encode_path(path: &str) -> String {
     let has_steps = path.split('/').any(|segment| matches!(segment, "." | ".."));
     let mut encoded = String::with_capacity(path.len());

@@ -48,13 +48,13 @@ pub(crate) struct FakeNode {
     pub(crate) may_leave: Notify,
     /// Notified when `leave` begins and when it ends.
     pub(crate) left: Notify,
-    /// Why the agent does not serve.
+    /// The readiness report that `why` returns.
     pub(crate) report: Mutex<Report>,
     /// The services of the agent. Their checks are not run, and there is no catalogue.
     pub(crate) services: Services,
     /// Notified when the report changes.
     pub(crate) reports: watch::Sender<()>,
-    /// The settings of its API.
+    /// The HTTP API settings.
     pub(crate) http: HttpConfig,
     /// If true, commands change the state that reads return.
     writes_count: AtomicBool,
@@ -281,7 +281,7 @@ impl Node for FakeNode {
         if self.writes_count.load(Ordering::Acquire) {
             return ready(self.check().map(|()| self.change(&command))).boxed();
         }
-        // A condition on an odd index is not met.
+        // Check-and-set fails for odd indexes, so that tests can choose the outcome.
         let applied = match &command {
             Command::KvSet { cas: Some(cas), .. }
             | Command::KvDelete { cas: Some(cas), .. }
@@ -303,7 +303,7 @@ impl Node for FakeNode {
             if let Some(min) = read.min_index {
                 self.waits.notify_one();
                 let changed = state.wait_for(|(index, _)| *index > min);
-                // After a timeout, the answer is the current state.
+                // After a timeout, the response is the current state.
                 drop(tokio::time::timeout(read.wait, changed).await.map(drop));
             }
             let (index, state) = self.state.borrow().clone();
@@ -378,7 +378,7 @@ impl Node for FakeNode {
         let mut reports = self.reports.subscribe();
         self.waits.notify_one();
         async move {
-            // The agent lives longer than every request.
+            // This cannot fail, because the agent, which owns the sender, outlives every request.
             drop(reports.changed().await);
         }
         .boxed()

@@ -14,14 +14,14 @@ use crate::http::Node;
 /// The API of a simulated agent, served on a free port of loopback until it is dropped or stopped.
 #[derive(Debug)]
 pub(crate) struct Served {
-    /// The agent behind it.
+    /// The agent that backs the API.
     pub(crate) node: Arc<FakeNode>,
-    /// Where it is served.
+    /// The listen address.
     pub(crate) addr: SocketAddr,
     /// Cancelling or dropping this stops the server.
     stop: CancellationToken,
     _stop_at_drop: DropGuard,
-    /// Ends when the server has stopped.
+    /// Completes when the server has stopped.
     pub(crate) server: JoinHandle<()>,
 }
 
@@ -30,7 +30,7 @@ pub(crate) async fn serve_fake() -> Served {
     serve_fake_with(HttpConfig::default()).await
 }
 
-/// The same, with other settings of the API.
+/// Like [`serve_fake`], with custom API settings.
 pub(crate) async fn serve_fake_with(http: HttpConfig) -> Served {
     let node = Arc::new(FakeNode {
         http,

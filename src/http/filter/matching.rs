@@ -22,8 +22,8 @@ impl Expression {
     pub(super) fn takes(&self, object: &Value) -> Result<bool, FilterError> {
         match self {
             Self::All(parts) => {
-                // Evaluate every part, so that an invalid selector is an error whatever the other
-                // parts say.
+                // Don't short-circuit, so that an invalid selector in any operand is always an
+                // error.
                 let taken: Result<Vec<bool>, _> = parts.iter().map(|p| p.takes(object)).collect();
                 Ok(taken?.into_iter().all(|is_so| is_so))
             }
@@ -38,12 +38,13 @@ impl Expression {
 }
 
 impl Match {
-    /// Follows the selector from its name at `depth`. A list of objects matches if one of them does.
+    /// Resolves the selector from segment `depth` onwards, and tests the value found. A list of
+    /// objects matches if any element does.
     fn takes(&self, value: &Value, depth: usize) -> Result<bool, FilterError> {
         let Some(name) = self.selector.get(depth) else {
             return Ok(self.holds(value)? != self.is_negated);
         };
-        // A missing key of a map equals nothing, and counts as empty.
+        // A missing map key satisfies `is empty` and fails every other test, before negation.
         let missing = Ok(matches!(self.test, Test::IsEmpty) != self.is_negated);
         match (value, value.get(name)) {
             (_, Some(inner)) => self.takes(inner, depth + 1),

@@ -1,7 +1,7 @@
 //! Filter expressions, as in `?filter=Status == 4 and Name matches "^web"`.
 //!
-//! The language is that of go-bexpr. Selectors name fields in the JSON of the answer. Operators are
-//! `==`, `!=`, `in`, `contains`, `is empty` and `matches`, which can be negated by `not`.
+//! The language is that of go-bexpr. Selectors name fields in the JSON of the response. Operators
+//! are `==`, `!=`, `in`, `contains`, `is empty` and `matches`, which can be negated by `not`.
 //! Expressions are joined by `and` and `or`, and grouped by parentheses. Values may be written
 //! without quotes. A value that is compared with a number must be a number. The length and nesting
 //! of an expression are limited, and so is the compiled size of its regular expressions: matching
@@ -16,22 +16,22 @@ mod words;
 use regex_lite::Regex;
 use serde_json::Value;
 
-/// The longest expression, in bytes. Chosen: a name for each of a hundred nodes fits.
+/// Maximum length of an expression, in bytes. Long enough to name a hundred nodes.
 const BYTES_MAX: usize = 8 * 1024;
 
 /// How deep parentheses and negations may be nested.
 const DEPTH_MAX: usize = 32;
 
-/// The most regular expressions. Chosen: more than a useful filter needs.
+/// Maximum number of regular expressions in a filter, well above what real filters need.
 const PATTERNS_MAX: usize = 16;
 
-/// The most bytes that all compiled regular expressions may take together. Each gets an equal
-/// share. Chosen: an expression with the names of a hundred nodes fits, and filtering one member
-/// takes at most a millisecond.
+/// Maximum total size of a filter's compiled regular expressions, in bytes, split equally among
+/// them. A pattern that names a hundred nodes fits, and filtering one member takes at most a
+/// millisecond.
 const PATTERNS_BYTES: usize = 32 * 1024;
 
-/// The most groups in a regular expression, including the whole match. The memory for a match is
-/// proportional to groups times states.
+/// Maximum number of groups in a regular expression, including the whole match. The memory for a
+/// match is proportional to groups times states.
 const GROUPS_MAX: usize = 32;
 
 /// Why an expression is invalid, or does not fit the objects that it is applied to.
@@ -54,7 +54,7 @@ pub(super) enum FilterError {
         /// What the parser found instead.
         found: String,
     },
-    /// A quoted text is not closed.
+    /// A string literal has no closing quote.
     #[error("a quoted text has no end")]
     Open,
     /// A regular expression is invalid.
@@ -62,7 +62,7 @@ pub(super) enum FilterError {
     Pattern {
         /// The regular expression as given.
         pattern: String,
-        /// What is wrong with it.
+        /// Why the pattern was rejected.
         why: String,
     },
     /// There is no such field.
@@ -78,7 +78,7 @@ pub(super) enum FilterError {
         /// The type of the field.
         kind: &'static str,
     },
-    /// A number is required.
+    /// A numeric field is compared with a value that is not a number.
     #[error("{selector:?} is a number, and {value:?} is none")]
     Number {
         /// The field.

@@ -10,7 +10,7 @@ use super::{
     DEPTH_MAX, Expression, FilterError, GROUPS_MAX, Match, PATTERNS_BYTES, PATTERNS_MAX, Test,
 };
 
-/// Reads all words.
+/// Parses the tokens as one expression, and rejects trailing tokens.
 pub(super) fn parse(words: Vec<Word>) -> Result<Expression, FilterError> {
     let patterns = words.iter().filter(|word| is_keyword(word, "matches"));
     let patterns = patterns.count();
@@ -30,7 +30,7 @@ pub(super) fn parse(words: Vec<Word>) -> Result<Expression, FilterError> {
 
 struct Parser {
     words: Peekable<IntoIter<Word>>,
-    /// The most bytes that each compiled regular expression may take.
+    /// Maximum size of each compiled regular expression, in bytes.
     pattern_bytes_max: usize,
 }
 
@@ -66,7 +66,7 @@ impl Parser {
         Ok(inner)
     }
 
-    /// A field with its condition, or a value that is `in` a field.
+    /// Parses one comparison, such as `Name == web` or `primary in Tags`.
     fn matching(&mut self) -> Result<Match, FilterError> {
         let first = self.words.next();
         let selector = match &first {
@@ -123,7 +123,7 @@ impl Parser {
         })
     }
 
-    /// Parses a selector, such as `a.b[0]`, whose first word was read already.
+    /// Parses a selector, such as `a.b[0]`, whose first token has already been consumed.
     fn selector(&mut self, first: Option<Word>) -> Result<Vec<String>, FilterError> {
         let text = text_of(first)?;
         let mut names: Vec<String> = text.split('.').map(str::to_owned).collect();

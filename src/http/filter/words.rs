@@ -1,8 +1,7 @@
-//! Splits an expression into words.
+//! Splits a filter expression into tokens.
 
 use super::FilterError;
 
-/// A word.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Word {
     Open,
@@ -11,14 +10,14 @@ pub(super) enum Word {
     CloseIndex,
     Equal,
     NotEqual,
-    /// A text in quotes.
+    /// A quoted string.
     Quoted(String),
-    /// A selector, a keyword, a number or an unquoted text.
+    /// A selector, a keyword, a number or an unquoted string.
     Bare(String),
 }
 
 impl Word {
-    /// Its name in errors.
+    /// Describes a token, or the end of the input, for error messages.
     pub(super) fn shown(word: Option<&Self>) -> String {
         match word {
             None => "the end".to_owned(),
@@ -34,7 +33,6 @@ impl Word {
     }
 }
 
-/// Splits a text into words.
 pub(super) fn words(text: &str) -> Result<Vec<Word>, FilterError> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
@@ -64,7 +62,7 @@ fn symbol(rest: &str) -> Option<(Word, &str)> {
         .find_map(|(text, word)| Some((word, rest.strip_prefix(text)?)))
 }
 
-/// A text in double quotes. A backslash escapes the next character.
+/// Reads a double-quoted string. A backslash escapes the next character.
 fn quoted(rest: &str) -> Result<(Word, &str), FilterError> {
     let mut text = String::new();
     let mut chars = rest.char_indices().skip(1);
@@ -76,8 +74,8 @@ fn quoted(rest: &str) -> Result<(Word, &str), FilterError> {
             }
             '\\' => {
                 let (_, escaped) = chars.next().ok_or(FilterError::Open)?;
-                // Only quotes and backslashes are unescaped; other escapes belong to a regular
-                // expression.
+                // Only quotes and backslashes are unescaped; other escapes are preserved for
+                // regular expressions.
                 if !matches!(escaped, '"' | '\\') {
                     text.push('\\');
                 }

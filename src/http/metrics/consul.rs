@@ -4,7 +4,7 @@ use super::Gauge;
 use crate::http::node::{Node, Own};
 use crate::types::{CONSUL_VERSION, MemberStatus};
 
-/// The name of a gauge, and the group and key of `info` with its value.
+/// Gauges taken from the `quorate info` statistics, as (gauge name, group, key).
 const FROM_INFO: &[(&str, &str, &str)] = &[
     (
         "autopilot.failure_tolerance",

@@ -9,7 +9,7 @@ use crate::telemetry::rfc3339;
 use crate::telemetry::series::{INTERVAL, Kind};
 
 impl Metrics {
-    /// The answer of `/v1/agent/metrics`.
+    /// The response of `/v1/agent/metrics`.
     pub(in crate::http) fn json(&self, now_ms: u64) -> Value {
         // Consul uses Go's format for the time.
         let timestamp = rfc3339(now_ms).replace('T', " ");
@@ -76,8 +76,8 @@ impl Metrics {
         lines.join("\n") + "\n"
     }
 
-    /// One line for each value. With `tags`, for a server that supports them, labels are tags too;
-    /// otherwise they are part of the name, as in Consul.
+    /// Formats one statsd line per value. `tags` is `Some` if the server supports tags, and labels
+    /// are then sent as additional tags. Otherwise labels are appended to the name, as in Consul.
     pub(crate) fn statsd(&self, tags: Option<&[String]>) -> Vec<String> {
         let line = |name: &str, value: String, mut all: Vec<String>| {
             all.extend_from_slice(tags.unwrap_or_default());
@@ -102,7 +102,8 @@ impl Metrics {
             let last = it.values.last_interval()?;
             let value = match it.series.kind {
                 Kind::Counter => format!("{}|c", last.count),
-                // The sample rate makes the server count the mean once for each event.
+                // Only the mean is sent. A sample rate of 1/count makes the server count it once
+                // per event.
                 Kind::Timer => format!("{}|ms|@{}", last.mean(), f64::from(last.count).recip()),
             };
             Some(line(&it.name, value, Vec::new()))

@@ -1,4 +1,4 @@
-//! The agent's metrics: its own, which begin with `quorate`, and those with Consul's names.
+//! The agent's metrics: Quorate's own, prefixed with `quorate`, and Consul-compatible ones.
 //!
 //! Gauges are read at each request. Counters and timers are recorded by `telemetry`.
 
@@ -12,7 +12,7 @@ use crate::telemetry::series::{self, Series, Values};
 use crate::types::Reason;
 use crate::why::Report;
 
-/// The groups of `info` whose numbers are metrics.
+/// The groups of `quorate info` whose numeric values are exported as gauges.
 const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
 
 /// The current values of all metrics that the settings allow.
@@ -25,7 +25,7 @@ pub(crate) struct Metrics {
 #[derive(Debug)]
 struct Gauge {
     name: String,
-    /// The name with the machine's host name in it, if the settings ask for that.
+    /// The gauge name including the host name, unless `disable_hostname` is set.
     with_host: Option<String>,
     value: f64,
     labels: BTreeMap<&'static str, String>,
@@ -82,14 +82,15 @@ impl Gauge {
         self
     }
 
-    /// The name for receivers that do not know by themselves which machine a value is from.
+    /// The gauge name including the host name, if enabled, for sinks that cannot otherwise tell
+    /// which machine sent a value.
     fn host_name(&self) -> &str {
         self.with_host.as_deref().unwrap_or(&self.name)
     }
 }
 
-/// Own gauges. Each reason code has its own metric, which is 1 for the current code and 0 for all
-/// others, so that an alert can use a code that has never occurred.
+/// Builds the `quorate.*` gauges. Every [`Reason`] code gets a series, 1 for the current code and 0
+/// for the others, so that alerts can refer to codes that have never occurred.
 fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
     let mut all: Vec<Gauge> = Reason::ALL

@@ -25,7 +25,7 @@ mod tests;
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
 
-/// The parts of the script, in one scope. The last one starts the page.
+/// The JavaScript sources, concatenated into one script. The last file is the entry point.
 const SCRIPT: &[&str] = &[
     include_str!("places.js"),
     include_str!("view.js"),
@@ -41,20 +41,21 @@ const SCRIPT: &[&str] = &[
     include_str!("start.js"),
 ];
 
-/// The answer while the web page is off.
+/// The response while the web page is off.
 const OFF: &str = "The web page is off. Turn it on with `-ui`, or with `ui_config { enabled = true }` \
                    in a file, and start the agent again.";
 
-/// The page of an agent.
+/// The agent's web UI, a single HTML page.
 #[derive(Debug)]
 pub(super) struct Page {
     is_on: bool,
-    /// Its path, which begins and ends with a slash.
+    /// The URL path of the page, with a leading and a trailing slash.
     path: String,
-    /// The document before the paths are inserted, and the rest of it.
+    /// The HTML before (`head`) and after (`tail`) the point where per-request attributes are
+    /// inserted.
     head: String,
     tail: String,
-    /// Attributes that are the same for every address: label and datacenter.
+    /// HTML attributes that are the same for every request: label and datacenter.
     about: String,
     policy: HeaderValue,
 }
@@ -108,8 +109,8 @@ impl Page {
         })
     }
 
-    /// Redirects the browser to the page. The address is relative, so that the path prefix of a
-    /// proxy stays.
+    /// Redirects the browser to the page. The location is relative, to preserve a reverse proxy's
+    /// path prefix.
     fn redirect(&self, from: &str) -> Response<Body> {
         let path = self.path.trim_start_matches('/');
         let to = if from == "/" {
@@ -124,17 +125,18 @@ impl Page {
         if let Ok(to) = HeaderValue::from_str(&to) {
             headers.insert(LOCATION, to);
         }
-        // Browsers cache a permanent redirect for ever, even after `content_path` was changed.
+        // Browsers would otherwise cache the redirect forever, even after `content_path` changes.
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         response
     }
 
-    /// The document, with the relative paths of the page's and the API's root.
+    /// Serves the HTML document, embedding relative URLs for the UI root and the API root.
     fn document(&self, request: &Request, path: &str) -> Response<Body> {
         let depth = path.matches('/').count();
         let up = |levels: usize| "../".repeat(levels);
         let own = self.path.matches('/').count();
-        // An empty path would mean the document itself and not its folder.
+        // Start with `./`, because an empty URL would refer to the document instead of its
+        // directory.
         let page = format!("./{}", up(depth.saturating_sub(own)));
         let root = format!("./{}", up(depth.saturating_sub(1)));
         let places = format!(" data-page=\"{page}\" data-root=\"{root}\"{}", self.about);
@@ -169,7 +171,7 @@ impl Page {
     }
 }
 
-/// The security policy for the browser.
+/// Builds the `Content-Security-Policy` header.
 fn policy(style: &str, script: &str) -> HeaderValue {
     let policy = format!(
         "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; \
@@ -178,7 +180,7 @@ fn policy(style: &str, script: &str) -> HeaderValue {
         hash(script),
         hash(style)
     );
-    // Base64 and the words above are visible ASCII characters.
+    // The fallback is never used, because the policy contains only printable ASCII.
     HeaderValue::from_str(&policy)
         .unwrap_or_else(|_| HeaderValue::from_static("default-src 'none'"))
 }
@@ -187,7 +189,7 @@ fn hash(text: &str) -> String {
     STANDARD.encode(digest(&SHA256, text.as_bytes()))
 }
 
-/// Escapes a text for use in an attribute.
+/// Escapes a string for use in an HTML attribute.
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('"', "&quot;")

@@ -83,8 +83,8 @@ pub(in crate::http) fn join(
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         match behind.node.join(&ask.rest).await {
-            // Consul's clients expect that an agent can join itself. This program's own command
-            // asks for an error.
+            // Consul's clients expect a self-join to succeed. `quorate join` passes `?others` to
+            // get an error instead.
             Err(NodeError::Failed(text))
                 if text.ends_with(OWN_ADDRESS) && !ask.params.has("others") =>
             {
@@ -97,8 +97,8 @@ pub(in crate::http) fn join(
 }
 
 /// Leaves the cluster; with `?force` even if the remaining servers would have no quorum. As in
-/// Consul the body is empty; with `?stages` it has one line for each step. It runs in its own task,
-/// so that the leave is completed even if the client disconnects.
+/// Consul the body is empty; with `?stages` it has one line for each step. The leave runs in its
+/// own task, so that it completes even if the client disconnects.
 pub(in crate::http) fn leave(
     behind: Behind,
     ask: Ask,

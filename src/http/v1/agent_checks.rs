@@ -19,7 +19,7 @@ use crate::http::services_shape::{AgentServiceJson, ServiceHealthJson, Word};
 use crate::state::CheckEntry;
 use crate::types::{Health, Service};
 
-/// Every check by its id.
+/// Lists this agent's checks, keyed by id.
 pub(in crate::http) fn checks(
     behind: Behind,
     ask: Ask,
@@ -115,7 +115,8 @@ pub(in crate::http) fn update(
     .boxed()
 }
 
-/// Sets the state of a check. Waits for the catalogue only if the state has changed.
+/// Sets the state of a TTL check. Waits for the catalogue write only if the update must be synced
+/// immediately, as after a state change.
 async fn speak(behind: &Behind, id: &str, status: Health, text: &str) -> Result<Reply, Refusal> {
     let services = behind.services()?;
     if services.speak(id, status, text).await? {
@@ -145,7 +146,8 @@ pub(in crate::http) fn health_by_id(
     .boxed()
 }
 
-/// The health of the services with the name in the path. The worst of them decides the status code.
+/// The health of the services with the name in the path. The least healthy instance determines the
+/// status code.
 pub(in crate::http) fn health_by_name(
     behind: Behind,
     ask: Ask,

@@ -35,7 +35,8 @@ pub(in crate::http) fn services(
     .boxed()
 }
 
-/// One service. With `?hash`, waits until the service differs from the one with that hash.
+/// Returns one service. With `?hash`, blocks until the service's content hash differs from that
+/// value.
 pub(in crate::http) fn service(
     behind: Behind,
     ask: Ask,
@@ -56,7 +57,7 @@ pub(in crate::http) fn service(
                     && changes.changed().await.is_ok()
                 {}
             };
-            // After a timeout, the answer is the current service.
+            // On timeout, respond with the unchanged service.
             let waiting = tokio::time::timeout(wait, other);
             drop(behind.unless_stopping(waiting).await?);
         }
@@ -145,7 +146,7 @@ async fn maintain(
 }
 
 /// Waits until the change is in the catalogue. An error is not reported to the client, because the
-/// agent will repeat the write.
+/// agent will retry the write.
 pub(super) async fn sync(services: &Services) {
     if let Err(error) = services.synced().await {
         error!(target: "agent.http", %error, "failed to sync changes");

@@ -17,7 +17,7 @@ use crate::state::{Answer, Applied, CatalogNode, Command, Deregistration, Instan
 
 type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
-/// The list of datacenters, which has only this agent's.
+/// Lists the datacenters. The result always contains only the local datacenter.
 pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
     async move {
         let own = behind.own.datacenter.clone();
@@ -65,7 +65,7 @@ pub(in crate::http) fn deregister(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// Writes a command. Returns an error if the state refuses it.
+/// Applies a command through raft. Returns an error if the state machine rejects it.
 pub(in crate::http) async fn write(behind: &Behind, command: Command) -> Result<(), Refusal> {
     match behind.node.apply(command).await? {
         Applied::Refused(text) => Err(Refusal::failed(text)),
@@ -89,7 +89,7 @@ pub(in crate::http) fn nodes(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// Whether a node has all of these metadata.
+/// Whether a node has all the given metadata pairs.
 pub(in crate::http) fn has_meta(node: &CatalogNode, wanted: &[(String, String)]) -> bool {
     let meta = &node.info.meta;
     let mut wanted = wanted.iter();
@@ -158,7 +158,7 @@ pub(in crate::http) fn service(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// The requested instances of a service.
+/// The `?tag` and `?node-meta` filters for service instances.
 #[derive(Debug)]
 pub(in crate::http) struct Wanted {
     tags: Vec<String>,
@@ -175,7 +175,7 @@ impl Wanted {
     }
 }
 
-/// The query for the service in the path, and the conditions for its instances.
+/// The query for the service in the path, and the filters for its instances.
 pub(in crate::http) fn instances(ask: &Ask) -> Result<(Query, Wanted), Refusal> {
     if ask.rest.is_empty() {
         return Err(Refusal::bad("Missing service name"));

@@ -73,7 +73,7 @@ impl From<(String, Coordinate)> for NodeCoordinateJson {
     }
 }
 
-/// `Coord` of `/v1/agent/self`.
+/// This agent's coordinate, for the `Coord` field of `/v1/agent/self`.
 pub(super) fn own(behind: &Behind) -> Option<serde_json::Value> {
     serde_json::to_value(CoordinateJson::from(behind.node.coordinate()?)).ok()
 }
@@ -83,7 +83,8 @@ fn check_enabled(behind: &Behind) -> Result<(), Refusal> {
     own.map(drop).ok_or_else(Refusal::no_coordinates)
 }
 
-/// The servers of each datacenter. There is only this agent's, so these are LAN coordinates.
+/// Lists server coordinates by datacenter. Only the local datacenter exists, so LAN coordinates are
+/// returned in place of WAN coordinates.
 pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
     async move {
         check_enabled(&behind)?;

@@ -19,10 +19,10 @@ use crate::http::reply::{Refusal, Reply};
 use crate::state::{Answer, Command, Query, UserEvent};
 use crate::types::{EventId, Service};
 
-/// The largest payload. Consul's agents cannot send larger messages by gossip.
+/// Maximum payload size. Consul's agents cannot gossip larger messages.
 const PAYLOAD_BYTES_MAX: usize = 512;
 
-/// The largest filter when compiled, as for `?filter`.
+/// Maximum compiled size of an event filter's regular expression, the same as for `?filter`.
 const PATTERN_BYTES_MAX: usize = 32 * 1024;
 
 /// An event in Consul's format.
@@ -99,8 +99,9 @@ pub(in crate::http) fn fire(
     .boxed()
 }
 
-/// The last events for this agent, oldest first. As Consul's clients expect, the index of the list is computed
-/// from the id of the newest event. A blocking read returns when that changes.
+/// Lists recent events addressed to this agent, oldest first. As Consul's clients expect, the
+/// response index is derived from the id of the newest event. A blocking query returns when that
+/// index changes.
 pub(in crate::http) fn list(
     behind: Behind,
     ask: Ask,
@@ -161,7 +162,7 @@ fn pattern(text: &str) -> Result<Regex, regex_lite::Error> {
         .build()
 }
 
-/// The two halves of an id, combined by exclusive or.
+/// The blocking query index for an event: the XOR of the two halves of its id.
 fn index(id: EventId) -> u64 {
     let halves = [id.bits() >> 64, id.bits() & u128::from(u64::MAX)];
     let [high, low] = halves.map(|half| u64::try_from(half).unwrap_or_default());

@@ -28,7 +28,7 @@ pub(in crate::http) fn service_checks(behind: Behind, ask: Ask) -> Served {
     checks(behind, ask, of, "Missing service name")
 }
 
-/// The checks in a state.
+/// Lists the checks that are in the health state given in the path.
 pub(in crate::http) fn state(behind: Behind, ask: Ask) -> Served {
     let state: Option<Health> = match ask.rest.as_str() {
         "any" | "" => None,

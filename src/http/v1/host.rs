@@ -33,7 +33,7 @@ fn read(path: &str) -> Option<String> {
     fs::read_to_string(path).ok()
 }
 
-/// Sizes in bytes by name, from lines such as `MemTotal:  24 kB`.
+/// Memory statistics in bytes, parsed from `/proc/meminfo` lines such as `MemTotal: 24 kB`.
 fn memory() -> Option<Value> {
     let text = read("/proc/meminfo")?;
     let bytes = |name: &str| {

@@ -1,4 +1,4 @@
-//! `/v1/internal/ui/`: the data for a page of Consul's web interface in one answer.
+//! `/v1/internal/ui/`: the data for a page of Consul's web interface in one response.
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -25,8 +25,8 @@ struct SummaryJson {
     tags: Vec<String>,
     nodes: Vec<String>,
     instance_count: u64,
-    /// The number of instances in each state, judged by the worst of their checks. Consul counts
-    /// checks here.
+    /// The number of instances in each state, where an instance has the state of its worst check.
+    /// Consul counts checks instead of instances in these fields.
     checks_passing: u64,
     checks_warning: u64,
     checks_critical: u64,

@@ -72,7 +72,8 @@ fn check_params(ask: &Ask) -> Result<bool, Refusal> {
     Err(Refusal::bad(text))
 }
 
-/// Fails with a line for each member on which the operation failed.
+/// Applies a key change on all members, or lists their keys if `change` is `None`. The error has
+/// one line per member that failed.
 async fn operate(behind: &Behind, change: Option<KeyChange>) -> Result<Vec<MemberKeys>, Refusal> {
     let members = behind.node.keyring(change).await;
     let Some(first) = members.first() else {
@@ -94,7 +95,8 @@ async fn operate(behind: &Behind, change: Option<KeyChange>) -> Result<Vec<Membe
     Err(Refusal::failed(summary + &lines.concat()))
 }
 
-/// Counts the keys. Clients expect a WAN pool, which in Consul consists of the servers.
+/// Counts how many members have each key. Clients expect a WAN pool, so with `wan` only servers are
+/// counted, as in Consul.
 fn pool(members: &[MemberKeys], wan: bool) -> KeyringJson {
     let datacenter = members.first().map(|it| it.member.datacenter.to_string());
     let mut pool = KeyringJson {

@@ -1,5 +1,5 @@
-//! Endpoints of the service mesh and of ACLs that Consul's clients use before they do anything
-//! else. Neither feature exists here.
+//! Service mesh and ACL endpoints that Consul's clients call at startup. Quorate implements neither
+//! feature.
 
 use std::sync::OnceLock;
 
@@ -12,8 +12,8 @@ use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
 
-/// The root certificates of the service mesh. Clients wait until there is one. This one is created
-/// at the first request, its key is discarded, and nothing is signed with it.
+/// Lists the service mesh root certificates. Clients block until a root exists, so a placeholder is
+/// generated on the first request. Its key is discarded, and nothing is signed with it.
 pub(in crate::http) fn roots(
     behind: Behind,
     ask: Ask,
@@ -74,7 +74,7 @@ fn root() -> Result<Value, rcgen::Error> {
     }))
 }
 
-/// The answer of all ACL endpoints.
+/// The response of all ACL endpoints.
 pub(in crate::http) fn no_acls(
     _behind: Behind,
     _ask: Ask,

@@ -1,5 +1,5 @@
-//! The endpoints below `/v1/`, with one file per group. An endpoint converts a request to a call of
-//! the agent, and the answer to Consul's JSON. It decides nothing.
+//! The `/v1/` endpoints, with one file per group. Handlers only translate: from a request to a call
+//! on the agent, and from the result to Consul's JSON.
 
 pub(super) mod agent;
 pub(super) mod agent_checks;

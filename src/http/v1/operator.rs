@@ -1,5 +1,4 @@
-//! `/v1/operator/`: the raft configuration and commands that change it, and the command that ends a
-//! bootstrap.
+//! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -64,7 +63,7 @@ pub(in crate::http) fn transfer_leader(
     .boxed()
 }
 
-/// Ends a bootstrap that this server has promised to take part in and that cannot finish.
+/// Abandons a bootstrap that this server has promised to take part in and that cannot finish.
 pub(in crate::http) fn abandon_founding(
     behind: Behind,
     ask: Ask,

@@ -1,7 +1,7 @@
 //! `/debug/pprof/`: where the process spends processor time and memory, for `go tool pprof`.
 //!
-//! The values are the kernel's accounts by thread and by memory mapping. There are no call stacks:
-//! sampling them takes a signal handler and an allocator with unsafe code.
+//! The values come from the kernel's per-thread and per-mapping accounting. There are no call
+//! stacks, because sampling them would need unsafe code for a signal handler and an allocator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
 
-/// The longest CPU profile, in seconds. It equals the longest wait of a blocking query.
+/// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;
 
-/// Names with their values. Readers add up the values of equal names.
+/// Pairs of name and value. Names may repeat; pprof sums their values.
 type Samples = Vec<Sample>;
 type Sample = (String, u64);
 
@@ -77,12 +77,12 @@ pub(in crate::http) fn serve(
     .boxed()
 }
 
-/// The name of each thread, and the nanoseconds that it has run, by its id.
+/// Maps each thread id to the thread's name and CPU time in nanoseconds.
 fn threads() -> io::Result<BTreeMap<std::ffi::OsString, Sample>> {
     let threads = fs::read_dir("/proc/self/task")?
         .flatten()
         .filter_map(|task| {
-            // The thread may have ended in the meantime.
+            // The thread may have exited in the meantime.
             let stat = fs::read_to_string(task.path().join("stat")).ok()?;
             let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
             // User and system time, in hundredths of a second: see proc_pid_stat(5).
@@ -126,7 +126,7 @@ fn encode(kind: &str, unit: &str, samples: &Samples) -> Vec<u8> {
     for text in ["", kind, unit] {
         profile.extend(nested(STRING, text.as_bytes()));
     }
-    // A name's place in the table of strings is also the id of its function and its location.
+    // A name's index in the string table doubles as its function id and location id.
     for (id, (name, value)) in (3..).zip(samples) {
         let location = [number(1, id), nested(LINE, &number(1, id))].concat();
         profile.extend(nested(STRING, name.as_bytes()));
@@ -137,12 +137,12 @@ fn encode(kind: &str, unit: &str, samples: &Samples) -> Vec<u8> {
     profile
 }
 
-/// A protobuf field with a number. postcard encodes numbers and lengths as protobuf does.
+/// Encodes a protobuf varint field. postcard uses the same varint encoding as protobuf.
 fn number(field: u8, value: u64) -> Vec<u8> {
     postcard::to_allocvec(&(field << 3, value)).unwrap_or_default()
 }
 
-/// A protobuf field with a text or a message.
+/// Encodes a length-delimited protobuf field: a string or a nested message.
 fn nested(field: u8, content: &[u8]) -> Vec<u8> {
     postcard::to_allocvec(&((field << 3) | 2, content)).unwrap_or_default()
 }

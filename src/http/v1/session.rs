@@ -29,7 +29,7 @@ pub(in crate::http) fn create(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// Ends a session. The answer is true even if it does not exist.
+/// Destroys a session. Responds with `true` even if the session does not exist.
 pub(in crate::http) fn destroy(behind: Behind, ask: Ask) -> Served {
     async move {
         if let Some(id) = id(&ask)? {
@@ -40,7 +40,7 @@ pub(in crate::http) fn destroy(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// Renews a session. If it no longer exists, the answer is 404, and the client creates a new one.
+/// Renews a session. If it no longer exists, the response is 404, and the client creates a new one.
 pub(in crate::http) fn renew(behind: Behind, ask: Ask) -> Served {
     async move {
         let renewed = match id(&ask)? {
@@ -61,7 +61,7 @@ pub(in crate::http) fn renew(behind: Behind, ask: Ask) -> Served {
 /// The session in the path; an empty list if there is none.
 pub(in crate::http) fn info(behind: Behind, ask: Ask) -> Served {
     async move {
-        // No session has an id of zeros.
+        // A malformed id becomes the all-zero id, which matches no session.
         let id = id(&ask)?.unwrap_or_default();
         sessions(behind, ask, SessionsOf::Id(id)).await
     }
@@ -93,7 +93,8 @@ async fn sessions(behind: Behind, ask: Ask, of: SessionsOf) -> Result<Reply, Ref
     listing::list(behind, &ask, Query::Sessions(of), |one| &one.node, shape).await
 }
 
-/// The id in the path; `None` if it is not a valid id, because no session has it.
+/// Parses the session id in the path. A malformed id gives `None`, and is treated like an unknown
+/// session.
 fn id(ask: &Ask) -> Result<Option<SessionId>, Refusal> {
     if ask.rest.is_empty() {
         return Err(Refusal::bad("Missing session"));

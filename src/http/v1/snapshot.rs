@@ -20,12 +20,11 @@ use crate::http::node::Found;
 use crate::http::reply::{Refusal, Reply};
 use crate::state::{Answer, Command, RestoreStep};
 
-/// The bytes of a snapshot in one log entry. This equals the default size limit of a value, and is
-/// small enough not to delay heartbeats.
+/// Number of snapshot bytes per raft log entry during a restore. This equals the default size limit
+/// of a KV value, and is small enough not to delay heartbeats.
 const CHUNK_BYTES: usize = 512 * 1024;
 
-/// How long an upload may make no progress. This equals the total time limit for other request
-/// bodies.
+/// How long an upload may make no progress. This equals the total timeout for other request bodies.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
@@ -87,7 +86,7 @@ async fn receive(body: Body) -> Result<Vec<u8>, Refusal> {
     Ok(packed)
 }
 
-/// Reads the whole archive, so that a damaged one never reaches the log.
+/// Unpacks and validates the whole archive, so that a corrupt snapshot never reaches the raft log.
 async fn verify(packed: Vec<u8>) -> io::Result<Archive> {
     let reading = tokio::task::spawn_blocking(move || {
         let archive = Archive::unpack(io::Cursor::new(packed))?;

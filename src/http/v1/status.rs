@@ -1,7 +1,7 @@
 //! `/v1/status/`: the leader and the peers, answered by any server at once, without a quorum.
 //!
-//! It also has three probes that Consul lacks: `live`, `ready` and `formed`. Their status is 200 or
-//! 503, and the body has code and line of the reason.
+//! Also serves three probes that Consul lacks: `live`, `ready` and `formed`. They return 200 or
+//! 503, with the reason code and a one-line explanation in the body.
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -36,8 +36,8 @@ pub(in crate::http) fn peers(
     .boxed()
 }
 
-/// Whether the agent's main loop runs. It does not depend on other agents: a service manager that
-/// restarts agents by this probe must not restart one that waits for others.
+/// Liveness probe: whether the agent's main loop is running. It ignores the state of the cluster,
+/// so that a service manager doesn't restart an agent that is merely waiting for its peers.
 pub(in crate::http) fn live(
     behind: Behind,
     _ask: Ask,

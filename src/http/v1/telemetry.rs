@@ -17,7 +17,8 @@ use crate::telemetry::{Format, Monitor};
 
 type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
-/// The metrics as JSON, or as text for `?format=prometheus` and for Prometheus' own `Accept`.
+/// Returns the metrics as JSON, or in Prometheus' text format if `?format=prometheus` or the
+/// `Accept` header requests it.
 pub(in crate::http) fn metrics(behind: Behind, ask: Ask) -> Served {
     async move {
         let metrics = Metrics::of(&*behind.node);
@@ -33,7 +34,7 @@ pub(in crate::http) fn metrics(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// One line of JSON now, and one after each interval.
+/// Streams the metrics as JSON lines: one immediately, then one per aggregation interval.
 pub(in crate::http) fn metrics_stream(behind: Behind, _ask: Ask) -> Served {
     async move {
         let start = (std::sync::Arc::clone(&behind.node), Duration::ZERO);
@@ -47,7 +48,7 @@ pub(in crate::http) fn metrics_stream(behind: Behind, _ask: Ask) -> Served {
     .boxed()
 }
 
-/// The log from now on, at `?loglevel`, and as JSON with `?logjson`.
+/// Streams new log lines at `?loglevel`, formatted as JSON if `?logjson` is set.
 pub(in crate::http) fn monitor(behind: Behind, ask: Ask) -> Served {
     async move {
         let level = ask.params.filled("loglevel").unwrap_or("info");
@@ -67,7 +68,7 @@ pub(in crate::http) fn monitor(behind: Behind, ask: Ask) -> Served {
     .boxed()
 }
 
-/// A body that ends when the agent stops, so that the stop does not wait for its reader.
+/// A streaming body that ends at shutdown, so that a connected client cannot delay the shutdown.
 fn endless(behind: Behind, lines: impl Stream<Item = String> + Send + 'static) -> Body {
     let stopped = async move { behind.unless_stopping(std::future::pending::<()>()).await };
     Body::from_stream(lines.take_until(stopped).map(Ok::<_, Infallible>))

@@ -1,4 +1,4 @@
-//! `/v1/txn`: several operations that are done together or not at all.
+//! `/v1/txn`: applies several operations atomically.
 
 use axum::http::StatusCode;
 use base64::Engine as _;
@@ -17,7 +17,7 @@ use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
 use crate::types::{Loose, Service};
 
-/// The most operations of a transaction, as in Consul.
+/// Maximum number of operations in a transaction, as in Consul.
 const OPS_MAX: usize = 128;
 
 /// Carries out the operations in the body.
@@ -77,7 +77,7 @@ fn reply(params: &Params, applied: Applied) -> Result<Reply, Refusal> {
     }
 }
 
-/// Whether an operation changes nothing. A transaction of such operations needs no log entry.
+/// Whether an operation is read-only. Read-only transactions need no raft log entry.
 const fn is_read(op: &TxnOp) -> bool {
     match op {
         TxnOp::Kv { verb, .. } => matches!(
@@ -96,7 +96,7 @@ const fn is_read(op: &TxnOp) -> bool {
     }
 }
 
-/// Refuses a value that would also be refused in a request of its own.
+/// Enforces the same size limit on each value as a standalone KV write does.
 fn check_values(ops: &[TxnOp], max: usize) -> Result<(), Refusal> {
     for op in ops {
         if let TxnOp::Kv { key, value, .. } = op
@@ -206,7 +206,7 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
     })
 }
 
-/// An unsigned 64-bit number.
+/// Reads `Flags`, which needs the full `u64` range that [`Loose::number`] doesn't cover.
 fn flags(kv: &mut Loose) -> Result<u64, Refusal> {
     let flags = kv.take("Flags").unwrap_or_else(|| 0.into());
     let wrong = || Refusal::decode(&"KV.Flags: a whole number is expected");
@@ -228,7 +228,7 @@ fn unknown_verb(verb: &str) -> Refusal {
     Refusal::bad(format!("unknown verb {verb:?}"))
 }
 
-/// Either the results or the errors; the other field is null.
+/// Builds the response body. Exactly one of `Results` and `Errors` is non-null.
 fn shape(done: TxnDone) -> Value {
     let results: Vec<Value> = done.results.into_iter().map(result).collect();
     let errors: Vec<Value> = done

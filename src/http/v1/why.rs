@@ -1,4 +1,4 @@
-//! `/v1/agent/why` and `/v1/operator/why`: why this agent does not serve, and what each server
+//! `/v1/agent/why` and `/v1/operator/why`: why this agent is or is not ready, and what each server
 //! reports. Consul does not have these endpoints.
 
 use std::time::Duration;
@@ -12,12 +12,12 @@ use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
-/// How often a blocking request checks the answer when no event reports a change: no event reports
-/// that the main loop hangs. Chosen: after this time, the loop counts as hanging.
+/// How often a blocking request polls the report. Polling is needed because a hung main loop sends
+/// no change notification. The interval equals the time after which the loop is considered hung.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// Why the agent does not serve, or that it does. With the `?hash` of the previous answer, waits
-/// until the answer changes, for at most `?wait`.
+/// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,
+/// blocks for up to `?wait` until the report changes.
 pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let until = Instant::now() + ask.params.wait(ask.draw)?;

@@ -9,10 +9,11 @@ use super::{Catalogue, Outcome, Services};
 use crate::services::alias::state_of;
 use crate::state::NodeItems;
 
-/// Pause after a failure.
+/// Backoff after a failed catalogue query.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Follows a service of a node, or the node alone, by what the catalogue has of it. Never ends.
+/// Watches a remote service in the catalogue, or only its node if `service` is empty, and reports
+/// that health as the result of check `id`. Never returns.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 pub(super) async fn follow(
     services: &Services,

@@ -1,4 +1,4 @@
-//! Calls the handlers of watches with an answer, and waits until they are done.
+//! Invokes watch handlers and waits for them to finish.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use super::{Outcome, http};
 use crate::definition::{Handler, HttpProbe};
 use crate::types::{Health, duration};
 
-/// The most bytes of a handler's output that are kept.
+/// Maximum number of bytes of a handler's output that are kept.
 const OUTPUT_MAX: usize = 4 << 10;
 
-/// Calls a handler with an answer, and returns its output.
+/// Invokes a watch handler with the query result, and returns the handler's output.
 ///
 /// # Errors
-/// Why it could not be called, or that it failed, with its output.
+/// The handler could not be invoked, or it failed. The message includes any output.
 pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<String, String> {
     match handler {
         Handler::Program(args) => run(args, index, answer).await,
@@ -47,7 +47,7 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
     let text = format!("{answer}\n");
     let feeding = async {
         if let Some(mut stdin) = stdin {
-            // The program need not read its input.
+            // Ignore write errors, because the program is not required to read its input.
             drop(stdin.write_all(text.as_bytes()).await);
         }
     };

@@ -35,7 +35,7 @@ async fn ask(http: &HttpProbe, tls: &Connector, max: usize) -> Result<Outcome, S
     let mut answer = request.send().await.map_err(failed)?;
     let status = answer.status();
     let mut body = Tail::new(max);
-    // If the body breaks off, the part that arrived is shown: the status is known already.
+    // If reading the body fails, keep the partial output. The status code alone determines health.
     while let Ok(Some(chunk)) = answer.chunk().await {
         body.push(&chunk);
     }

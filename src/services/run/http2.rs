@@ -1,7 +1,7 @@
 //! Checks over HTTP/2: ping, and the gRPC health checking protocol.
 //!
-//! The few frames that these two need are encoded by hand (RFC 9113; RFC 7541 for header fields).
-//! The headers of a response are ignored, since the state is in its body.
+//! The few frames that these checks need are encoded by hand (RFC 9113; RFC 7541 for header
+//! fields). The headers of a response are ignored, since the health status is in the body.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -138,7 +138,8 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
         GOAWAY => return Err("the server closed the connection".to_owned()),
         _ => {}
     }
-    // A ping from the peer isn't the answer to ours.
+    // Report a ping initiated by the peer as `SETTINGS`, which callers ignore, so that it isn't
+    // mistaken for the acknowledgement of our ping.
     let kind = if kind == PING && !is_answer {
         SETTINGS
     } else {
@@ -169,7 +170,7 @@ fn request_headers(authority: &str, is_sealed: bool) -> Vec<u8> {
     block
 }
 
-/// A string, preceded by its length. The first byte of the length has seven bits for it.
+/// Appends an HPACK string literal: the length as an integer with a 7-bit prefix, then the bytes.
 fn put_text(block: &mut Vec<u8>, text: &str) {
     const FIRST: usize = 127;
     let text = text.as_bytes();
@@ -199,7 +200,7 @@ fn question(service: &str) -> Vec<u8> {
     let mut message = Vec::new();
     if !service.is_empty() {
         message.push(0x0a);
-        // Protobuf encodes integers in groups of seven bits from the first byte on.
+        // Encode the length as a protobuf varint. Unlike an HPACK integer, it has no prefix.
         let mut rest = service.len();
         while rest >= 128 {
             message.push(u8::try_from(rest % 128 + 128).unwrap_or(u8::MAX));
@@ -215,7 +216,7 @@ fn question(service: &str) -> Vec<u8> {
     framed
 }
 
-/// The state in a response; `None` while the message is incomplete.
+/// Decodes the serving status of a `HealthCheckResponse`; `None` while the message is incomplete.
 fn state(body: &[u8]) -> Option<&'static str> {
     let (head, message) = body.split_at_checked(5)?;
     let len = u32::from_be_bytes(head.get(1..)?.try_into().ok()?);

@@ -31,21 +31,21 @@ use crate::types::Health;
 pub use handler::hand_over;
 pub(super) use tls::Connector;
 
-/// The first run starts within this time.
+/// Maximum delay before the first run of a check.
 const FIRST_WITHIN: Duration = Duration::from_secs(1);
-/// How long a run that opens a connection may take, if its definition doesn't say. As in Consul.
+/// Default timeout of checks that open a connection, as in Consul.
 const SOCKET_WITHIN: Duration = Duration::from_secs(10);
-/// How long a program may run, if the definition doesn't say. As in Consul.
+/// Default timeout of script checks, as in Consul.
 const SCRIPT_WITHIN: Duration = Duration::from_secs(30);
-/// How long to wait for the refusal of a datagram, if the definition doesn't say. No answer means
-/// passing.
+/// Default time that a UDP check waits for a "port unreachable" error. The check passes if none
+/// arrives.
 const DATAGRAM_WITHIN: Duration = Duration::from_secs(1);
 
-/// The most connections that checks have open at the same time. The value is an estimate: above an
-/// agent's number of checks, and far below its file descriptor limit.
+/// Maximum number of connections that checks have open at the same time. The value is an estimate:
+/// above an agent's number of checks, and far below its file descriptor limit.
 const SOCKETS_MAX: usize = 256;
-/// The most programs that run at the same time. The value is an estimate, meant to keep the machine
-/// from being overloaded when all checks start at once after a pause.
+/// Maximum number of programs that run at the same time. The value is an estimate, meant to keep
+/// the machine from being overloaded when all checks start at once after a pause.
 const PROGRAMS_MAX: usize = 32;
 
 /// The result of a run.
@@ -69,7 +69,7 @@ impl Outcome {
     }
 }
 
-/// What all runs share.
+/// Resources shared by all running checks.
 struct Means {
     sockets: Semaphore,
     programs: Semaphore,
@@ -126,7 +126,7 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
     }
 }
 
-/// Runs one check again and again.
+/// Runs one check at its interval until the task is aborted.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means: Arc<Means>) {
     if let Probe::Alias { node, service } = &check.probe {
@@ -205,7 +205,7 @@ impl Means {
 }
 
 impl Services {
-    /// The checks to run, by the number of their definition.
+    /// The checks that need a task, keyed by the unique version number of their definition.
     fn runs(&self) -> HashMap<u64, Arc<CheckDefinition>> {
         self.read(|table| {
             let rows = table.checks.values().filter_map(|row| {
@@ -236,7 +236,7 @@ impl Services {
         });
     }
 
-    /// Does what is due at a certain time, such as expiring TTL checks. Never returns.
+    /// Processes deadlines, such as TTL expiries, as they come due. Never returns.
     pub(super) async fn watch_time(&self) {
         loop {
             let alarm = self.read(|table| table.alarm);

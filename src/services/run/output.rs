@@ -32,8 +32,7 @@ impl Tail {
         String::from_utf8_lossy(&[first, second].concat()).into_owned()
     }
 
-    /// The kept bytes as text, after a line that says how much was cut off, if any was. The words
-    /// are Consul's.
+    /// The retained output, preceded by Consul's truncation notice if any bytes were dropped.
     pub(super) fn text_with_count(&self) -> String {
         let text = self.text();
         if self.total <= self.max {

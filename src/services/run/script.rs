@@ -12,7 +12,7 @@ use super::Outcome;
 use super::output::Tail;
 use crate::types::{Health, duration};
 
-/// Runs a program until it ends. When its time is over, kills it and every process that it started.
+/// Runs a program to completion. On timeout, kills its whole process group.
 pub(super) async fn run(args: &[String], patience: Duration, max: usize) -> Outcome {
     let Some((program, rest)) = args.split_first() else {
         return Outcome::critical("no program is named");
@@ -47,7 +47,7 @@ pub(super) async fn run(args: &[String], patience: Duration, max: usize) -> Outc
     Outcome { health, output }
 }
 
-/// Reads the program's output until it closes both streams, and waits for it to end.
+/// Reads the program's output until it closes both streams, and waits for it to exit.
 pub(super) async fn finish(
     child: &mut Child,
     tail: &mut Tail,
@@ -81,8 +81,7 @@ async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usi
     }
 }
 
-/// Kills the process group of a program when dropped, and with it processes that the program left
-/// running.
+/// Kills a program's process group when dropped, including any children left running.
 pub(super) struct Group(pub(super) Option<u32>);
 
 impl Drop for Group {

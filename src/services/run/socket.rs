@@ -11,10 +11,10 @@ use super::Outcome;
 use super::tls::{Connector, Stream};
 use crate::definition::ProbeTls;
 
-/// Opens a connection, with TLS if it is asked for.
+/// Opens a TCP connection, with TLS if `with` is set.
 ///
 /// # Errors
-/// Why that failed, in the words that users of Consul search for.
+/// The connection or handshake failed. Messages match Consul's, because users search for them.
 pub(super) async fn dial(
     address: &str,
     with: Option<&ProbeTls>,
@@ -37,7 +37,7 @@ pub(super) fn host_of(address: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
-/// The error in Go's words, where users know those from Consul.
+/// Formats an I/O error. A refused connection gets Go's wording, which users know from Consul.
 pub(super) fn words(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connect: connection refused".to_owned(),
@@ -55,7 +55,7 @@ pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector)
 }
 
 /// Critical if the operating system reports that no process listens on the port. Many services
-/// don't answer an empty datagram, so no answer means passing.
+/// don't answer an empty datagram, so no response means passing.
 pub(super) async fn udp(address: &str, patience: Duration) -> Outcome {
     let silence = async {
         let to = lookup_host(address).await?.next();

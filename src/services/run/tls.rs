@@ -1,5 +1,5 @@
-//! TLS for checks. Certificates are verified with the operating system's root certificates or
-//! the agent's CA, unless the check accepts any.
+//! TLS for checks. Certificates are verified with the operating system's root certificates or the
+//! agent's CA, unless the check disables verification.
 
 use std::io;
 use std::pin::Pin;
