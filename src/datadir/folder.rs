@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::place::Place;
+use super::backend::Place;
 use super::{DataDir, DataDirError, disk};
 
 /// The name and the content of a file.

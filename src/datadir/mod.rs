@@ -15,11 +15,11 @@
 //!
 //! All calls but [`DataDir::work`] block, and those that write wait for the disk.
 
+mod backend;
 mod disk;
 mod envelope;
 mod error;
 mod folder;
-mod place;
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +34,7 @@ use serde::de::DeserializeOwned;
 
 use crate::host::{Storage, Store};
 use crate::types::{NodeId, RaftId};
-use place::Place;
+use backend::Place;
 
 /// The file that stores the node id. Consul uses the same name.
 const NODE_ID: &str = "node-id";

@@ -6,7 +6,7 @@
 //! is an error, because ignoring it would hide a typing mistake.
 
 mod check;
-mod kept;
+mod persisted;
 mod probe;
 mod service;
 #[cfg(test)]
@@ -14,7 +14,7 @@ mod tests;
 mod watch;
 
 pub use check::{CheckDefinition, RunLimits};
-pub use kept::{KeptCheck, keep_check, keep_service, read_check, read_service};
+pub use persisted::{KeptCheck, keep_check, keep_service, read_check, read_service};
 pub use probe::{HttpProbe, Probe, ProbeTls};
 pub use service::ServiceDefinition;
 pub use watch::{Handler, Question, Seen, WatchDefinition, Watched};

@@ -11,9 +11,9 @@ use hickory_proto::rr::{Name, Record, RecordType};
 use rand::seq::SliceRandom as _;
 use tracing::debug;
 
-use super::asked::{self, Asked};
 use super::records::{self, Question, Records};
 use super::responder::Responder;
+use super::target::{self, Asked};
 use crate::state::{Answer, Instance, Query};
 
 /// The name of the service under which the servers are registered.
@@ -65,7 +65,7 @@ impl Responder {
     ) -> Result<Records, ResponseCode> {
         let is_srv = question.kind == RecordType::SRV;
         let ttl = seconds(self.settings.node_ttl);
-        match asked::read(labels, is_srv, &self.datacenter) {
+        match target::read(labels, is_srv, &self.datacenter) {
             Asked::Nothing => Err(ResponseCode::NXDomain),
             Asked::Address(address) => {
                 Ok(records::of_address(address, &Question { ttl, ..*question }))

@@ -6,10 +6,9 @@
 //! and response codes are the same as Consul's, so that resolvers, load balancers and scripts work
 //! unchanged.
 
-mod asked;
 mod catalog;
 mod datagrams;
-mod fit;
+mod encode;
 mod lookup;
 mod ports;
 mod records;
@@ -17,6 +16,7 @@ mod recursors;
 mod request;
 mod responder;
 mod reverse;
+mod target;
 mod tcp;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@ use hickory_proto::rr::rdata::PTR;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use tracing::warn;
 
-use super::fit::{self, Room};
+use super::encode::{self, Room};
 use super::records::{Question, Records};
 use super::recursors::Recursors;
 use super::request::{self, Fault};
@@ -80,7 +80,7 @@ impl Responder {
             },
         };
         let mut answer = self.compose(&request, found);
-        match fit::write(&mut answer, room, &self.settings) {
+        match encode::write(&mut answer, room, &self.settings) {
             Ok(answer) => Some(answer),
             Err(error) => {
                 warn!(name = %query.name, %error, "dns answer not written");

@@ -4,12 +4,12 @@
 //! runs on a simulated network and disk, as in the package `quorate-simulation`. Timers and
 //! randomness are not abstracted here: the agent uses tokio's timers, which tests can pause.
 
+mod bind_error;
 mod descriptors;
 mod log_limit;
 mod real;
 mod regular;
 mod store;
-mod taken;
 
 use std::fmt;
 use std::io;
@@ -19,12 +19,12 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use bind_error::why_not_bound;
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};
 pub use real::Real;
 pub use regular::open_regular;
 pub use store::{Storage, Store};
-pub use taken::why_not_bound;
 
 /// The computer that an agent runs on.
 pub trait Host: fmt::Debug + Send + Sync + 'static {

@@ -10,9 +10,9 @@
 //! changes the catalogue lacks, when a TTL check has expired, and when to deregister a service. The
 //! agent implements [`Catalogue`] and [`Keeper`] for access to the servers and the data directory.
 
-mod alarm;
 mod alias;
 mod counting;
+mod deadlines;
 mod difference;
 mod files;
 mod registering;

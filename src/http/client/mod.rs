@@ -4,8 +4,8 @@
 //! line. It does not read the environment.
 
 mod cause;
+mod liveness;
 mod plain;
-mod silence;
 mod stream;
 mod url;
 
@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 
 use cause::innermost;
 pub use cause::{AccessError, ClientError};
+use liveness::Patience;
 pub use plain::plain_http;
-use silence::Patience;
 pub(super) use url::encode_path;
 use url::{Place, host_and_port, is_loopback, place};
 

@@ -7,11 +7,11 @@
 //! of an expression are limited, and so is the compiled size of its regular expressions: matching
 //! may take one step for each character and each state of the expression.
 
+mod lexer;
 mod matching;
 mod parse;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use regex_lite::Regex;
 use serde_json::Value;
@@ -127,7 +127,7 @@ impl Filter {
         if text.len() > BYTES_MAX {
             return Err(FilterError::Long(text.len()));
         }
-        parse::parse(words::words(text)?).map(Self)
+        parse::parse(lexer::words(text)?).map(Self)
     }
 
     /// Whether an object matches.

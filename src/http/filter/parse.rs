@@ -5,7 +5,7 @@ use std::vec::IntoIter;
 
 use regex_lite::{Regex, RegexBuilder};
 
-use super::words::Word;
+use super::lexer::Word;
 use super::{
     DEPTH_MAX, Expression, FilterError, GROUPS_MAX, Match, PATTERNS_BYTES, PATTERNS_MAX, Test,
 };
