@@ -11,7 +11,7 @@ use super::{DataDirError, disk};
 use crate::host::Store;
 
 /// The storage backend of a data directory.
-pub(super) enum Place {
+pub(super) enum Backend {
     Disk {
         dir: PathBuf,
         /// The lock file. The lock is held as long as this file is open. `None` if the directory
@@ -26,7 +26,7 @@ pub(super) enum Place {
     Memory(Mutex<HashMap<String, Vec<u8>>>),
 }
 
-impl Place {
+impl Backend {
     pub(super) fn path_of(&self, file: &str) -> PathBuf {
         match self {
             Self::Disk { dir, .. } => dir.join(file),
@@ -71,7 +71,7 @@ impl Place {
     }
 }
 
-impl Place {
+impl Backend {
     fn failed(
         &self,
         operation: &'static str,
@@ -86,7 +86,7 @@ impl Place {
     }
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for Backend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Disk { dir, .. } => write!(f, "{}", dir.display()),

@@ -21,7 +21,7 @@ const WRITE_BITS: u32 = 0o222;
 
 /// Checks, without writing, that the directory is writable or could be created.
 pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
-    for path in dir.ancestors().map(here) {
+    for path in dir.ancestors().map(or_current_dir) {
         match path.metadata() {
             Ok(found) if !found.is_dir() => {
                 return Err(DataDirError::NotADirectory {
@@ -54,7 +54,7 @@ pub(super) fn create(dir: &Path) -> Result<(), DataDirError> {
     check(dir)?;
     let missing: Vec<&Path> = dir
         .ancestors()
-        .take_while(|path| !here(path).is_dir())
+        .take_while(|path| !or_current_dir(path).is_dir())
         .collect();
     if missing.is_empty() {
         return Ok(());
@@ -67,11 +67,11 @@ pub(super) fn create(dir: &Path) -> Result<(), DataDirError> {
     missing
         .into_iter()
         .filter_map(Path::parent)
-        .try_for_each(|above| sync_dir(here(above)))
+        .try_for_each(|above| sync_dir(or_current_dir(above)))
 }
 
 /// Maps the empty path, which is the parent of a one-component relative path, to `.`.
-fn here(path: &Path) -> &Path {
+fn or_current_dir(path: &Path) -> &Path {
     if path.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -107,7 +107,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
 }
 
 /// Locks an existing directory without writing anything; `None` if it has no lock file.
-pub(super) fn lock_as_it_is(dir: &Path) -> Result<Option<File>, DataDirError> {
+pub(super) fn lock_existing(dir: &Path) -> Result<Option<File>, DataDirError> {
     if !dir.metadata().map_err(failed("look at", dir))?.is_dir() {
         return Err(DataDirError::NotADirectory {
             dir: dir.to_owned(),
@@ -192,20 +192,20 @@ fn replace(
     sync: fn(&File) -> io::Result<()>,
 ) -> Result<(), DataDirError> {
     let path = dir.join(file);
-    let beside = dir.join(format!("{file}.tmp"));
+    let temp_path = dir.join(format!("{file}.tmp"));
     let mut new = OpenOptions::new()
         .write(true)
         .create(true)
         .truncate(true)
         .mode(FILE_MODE)
-        .open(&beside)
-        .map_err(failed("create", &beside))?;
+        .open(&temp_path)
+        .map_err(failed("create", &temp_path))?;
     // A temporary file left by a crash would otherwise keep its old mode.
     new.set_permissions(Permissions::from_mode(FILE_MODE))
         .and_then(|()| new.write_all(bytes))
         .and_then(|()| sync(&new))
-        .map_err(failed("write", &beside))?;
-    std::fs::rename(&beside, &path).map_err(failed("replace", &path))
+        .map_err(failed("write", &temp_path))?;
+    std::fs::rename(&temp_path, &path).map_err(failed("replace", &path))
 }
 
 /// Durably removes a file, if it exists.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::backend::Place;
+use super::backend::Backend;
 use super::{DataDir, DataDirError, disk};
 
 /// The name and the content of a file.
@@ -16,7 +16,7 @@ impl DataDir {
     ///
     /// [`DataDirError::Io`].
     pub fn files(&self, folder: &str) -> Result<Vec<NamedFile>, DataDirError> {
-        let Place::Disk { dir, .. } = &*self.place else {
+        let Backend::Disk { dir, .. } = &*self.backend else {
             return Ok(Vec::new());
         };
         let path = dir.join(folder);
@@ -58,7 +58,7 @@ impl DataDir {
         bytes: &[u8],
         is_synced: bool,
     ) -> Result<(), DataDirError> {
-        let Place::Disk { dir, .. } = &*self.place else {
+        let Backend::Disk { dir, .. } = &*self.backend else {
             return Ok(());
         };
         let path = dir.join(folder);
@@ -76,9 +76,9 @@ impl DataDir {
     ///
     /// [`DataDirError::Io`].
     pub fn remove_file(&self, folder: &str, name: &str) -> Result<(), DataDirError> {
-        match &*self.place {
-            Place::Disk { dir, .. } => disk::remove(&dir.join(folder), name),
-            Place::Store(_) | Place::Memory(_) => Ok(()),
+        match &*self.backend {
+            Backend::Disk { dir, .. } => disk::remove(&dir.join(folder), name),
+            Backend::Store(_) | Backend::Memory(_) => Ok(()),
         }
     }
 }

@@ -34,7 +34,7 @@ use serde::de::DeserializeOwned;
 
 use crate::host::{Storage, Store};
 use crate::types::{NodeId, RaftId};
-use backend::Place;
+use backend::Backend;
 
 /// The file that stores the node id. Consul uses the same name.
 const NODE_ID: &str = "node-id";
@@ -55,7 +55,7 @@ pub type Home = (NodeId, SocketAddr);
 /// An open data directory. Clones share the lock, which is released when the last is dropped.
 #[derive(Debug, Clone)]
 pub struct DataDir {
-    place: Arc<Place>,
+    backend: Arc<Backend>,
 }
 
 impl DataDir {
@@ -86,13 +86,13 @@ impl DataDir {
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         disk::create(dir)?;
         let lock = disk::lock(dir)?;
-        let place = Place::Disk {
+        let backend = Backend::Disk {
             dir: dir.to_owned(),
             _lock: Some(lock),
             writing: Mutex::default(),
         };
         Ok(Self {
-            place: Arc::new(place),
+            backend: Arc::new(backend),
         })
     }
 
@@ -104,45 +104,45 @@ impl DataDir {
     /// [`DataDirError::Locked`] if an agent holds the lock; [`DataDirError::NotADirectory`];
     /// [`DataDirError::Io`].
     pub fn inspect(dir: &Path) -> Result<Self, DataDirError> {
-        let lock = disk::lock_as_it_is(dir)?;
-        let place = Place::Disk {
+        let lock = disk::lock_existing(dir)?;
+        let backend = Backend::Disk {
             dir: dir.to_owned(),
             _lock: lock,
             writing: Mutex::default(),
         };
         Ok(Self {
-            place: Arc::new(place),
+            backend: Arc::new(backend),
         })
     }
 
     /// An in-memory data directory, for `-dev`.
     pub fn memory() -> Self {
         Self {
-            place: Arc::new(Place::Memory(Mutex::default())),
+            backend: Arc::new(Backend::Memory(Mutex::default())),
         }
     }
 
     /// A data directory backed by a store, such as a simulated disk.
     pub fn on(store: Arc<dyn Store>) -> Self {
         Self {
-            place: Arc::new(Place::Store(store)),
+            backend: Arc::new(Backend::Store(store)),
         }
     }
 
     /// The path; `None` if this is not a real directory.
     pub fn path(&self) -> Option<&Path> {
-        match &*self.place {
-            Place::Disk { dir, .. } => Some(dir),
-            Place::Store(_) | Place::Memory(_) => None,
+        match &*self.backend {
+            Backend::Disk { dir, .. } => Some(dir),
+            Backend::Store(_) | Backend::Memory(_) => None,
         }
     }
 
     /// The storage that other modules use for their own files.
     pub fn storage(&self) -> Storage {
-        match &*self.place {
-            Place::Disk { dir, .. } => Storage::Directory(dir.clone()),
-            Place::Store(store) => Storage::Store(Arc::clone(store)),
-            Place::Memory(_) => Storage::Nowhere,
+        match &*self.backend {
+            Backend::Disk { dir, .. } => Storage::Directory(dir.clone()),
+            Backend::Store(store) => Storage::Store(Arc::clone(store)),
+            Backend::Memory(_) => Storage::Nowhere,
         }
     }
 
@@ -173,10 +173,10 @@ impl DataDir {
 
     /// The stored node id. If there is none, `id` is stored and returned.
     pub(crate) fn stored_node_id(&self, id: NodeId) -> Result<NodeId, DataDirError> {
-        if let Some(bytes) = self.place.read(NODE_ID)? {
-            return parse_id(&self.place.path_of(NODE_ID), &bytes);
+        if let Some(bytes) = self.backend.read(NODE_ID)? {
+            return parse_id(&self.backend.path_of(NODE_ID), &bytes);
         }
-        self.place.write(NODE_ID, id.to_string().as_bytes())?;
+        self.backend.write(NODE_ID, id.to_string().as_bytes())?;
         Ok(id)
     }
 
@@ -188,8 +188,8 @@ impl DataDir {
     /// [`DataDirError::OrphanLog`] if there is a log without an id; else as
     /// [`DataDir::node_id`].
     pub fn raft_id(&self) -> Result<RaftId, DataDirError> {
-        if let Some(bytes) = self.place.read(RAFT_ID)? {
-            return parse_id(&self.place.path_of(RAFT_ID), &bytes);
+        if let Some(bytes) = self.backend.read(RAFT_ID)? {
+            return parse_id(&self.backend.path_of(RAFT_ID), &bytes);
         }
         if let Some(dir) = self.path()
             && disk::has_entries(&dir.join(RAFT))?
@@ -200,7 +200,7 @@ impl DataDir {
             });
         }
         let id = RaftId::random(rand::random());
-        self.place.write(RAFT_ID, id.to_string().as_bytes())?;
+        self.backend.write(RAFT_ID, id.to_string().as_bytes())?;
         Ok(id)
     }
 
@@ -210,9 +210,9 @@ impl DataDir {
     ///
     /// [`DataDirError::Damaged`] if the file holds no id; [`DataDirError::Io`].
     pub fn known_raft_id(&self) -> Result<Option<RaftId>, DataDirError> {
-        let bytes = self.place.read(RAFT_ID)?;
+        let bytes = self.backend.read(RAFT_ID)?;
         bytes
-            .map(|bytes| parse_id(&self.place.path_of(RAFT_ID), &bytes))
+            .map(|bytes| parse_id(&self.backend.path_of(RAFT_ID), &bytes))
             .transpose()
     }
 
@@ -292,10 +292,10 @@ impl DataDir {
     /// [`DataDir::store`] wrote; [`DataDirError::Io`].
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DataDirError> {
         let file = record(name);
-        let Some(bytes) = self.place.read(&file)? else {
+        let Some(bytes) = self.backend.read(&file)? else {
             return Ok(None);
         };
-        envelope::unwrap(&self.place.path_of(&file), &bytes).map(Some)
+        envelope::unwrap(&self.backend.path_of(&file), &bytes).map(Some)
     }
 
     /// Writes a record atomically and durably. A crash during the write leaves the old record
@@ -307,8 +307,8 @@ impl DataDir {
     /// [`DataDirError::Io`], after which either the old record or the new one is there.
     pub fn store<T: Serialize>(&self, name: &str, value: &T) -> Result<(), DataDirError> {
         let file = record(name);
-        let bytes = envelope::wrap(&self.place.path_of(&file), value)?;
-        self.place.write(&file, &bytes)
+        let bytes = envelope::wrap(&self.backend.path_of(&file), value)?;
+        self.backend.write(&file, &bytes)
     }
 
     /// Durably removes a record, if it exists.
@@ -317,7 +317,7 @@ impl DataDir {
     ///
     /// [`DataDirError::Io`], after which the record may or may not exist.
     pub fn remove(&self, name: &str) -> Result<(), DataDirError> {
-        self.place.remove(&record(name))
+        self.backend.remove(&record(name))
     }
 }
 

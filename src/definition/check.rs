@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{DefinitionError, HttpProbe, Probe, ProbeTls, nothing_left};
+use super::{DefinitionError, HttpProbe, Probe, ProbeTls, reject_unknown_fields};
 use crate::types::{Check, Health, Loose, LooseError, duration};
 
 /// Minimum interval between two runs of a check. Shorter values are raised to this, as in Consul.
@@ -125,7 +125,7 @@ impl Fields {
         for idle in ["Token", "ProxyHTTP", "ProxyGRPC"] {
             drop(from.take(idle));
         }
-        nothing_left(from)?;
+        reject_unknown_fields(from)?;
         Ok(fields)
     }
 
@@ -135,7 +135,7 @@ impl Fields {
     }
 
     /// Whether `status` is empty or a valid health state.
-    pub(super) fn has_good_status(&self) -> bool {
+    pub(super) fn has_valid_status(&self) -> bool {
         self.status.is_empty() || self.status.parse::<Health>().is_ok()
     }
 
@@ -322,7 +322,7 @@ impl CheckDefinition {
         if fields.name.is_empty() {
             return Err(DefinitionError::invalid("Missing check name"));
         }
-        if !fields.has_good_status() {
+        if !fields.has_valid_status() {
             return Err(DefinitionError::invalid("Bad check status"));
         }
         let valid = fields.validate();

@@ -45,7 +45,7 @@ impl DefinitionError {
 }
 
 /// Fails if the object still has a field that the parser did not consume, i.e. an unknown field.
-fn nothing_left(object: &Loose) -> Result<(), DefinitionError> {
+fn reject_unknown_fields(object: &Loose) -> Result<(), DefinitionError> {
     match object.left().next() {
         None => Ok(()),
         Some(field) => Err(DefinitionError::Shape(format!(

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::check::Fields;
-use super::{CheckDefinition, DefinitionError, nothing_left};
+use super::{CheckDefinition, DefinitionError, reject_unknown_fields};
 use crate::types::{Locality, Loose, LooseError, Service, ServiceAddress, Weights};
 
 /// Maximum number of metadata entries of a service, as in Consul.
@@ -45,7 +45,7 @@ impl ServiceDefinition {
             .collect();
         let name = from.text("Name")?;
         let (service, wants_sidecar) = read(&mut from, name)?;
-        nothing_left(&from)?;
+        reject_unknown_fields(&from)?;
         if service.name.is_empty() {
             return Err(DefinitionError::invalid("Missing service name"));
         }
@@ -250,7 +250,7 @@ fn complete(
         let valid = check.validate();
         valid.map_err(|why| DefinitionError::Invalid(format!("Invalid check: {why}")))?;
     }
-    if !checks.iter().all(Fields::has_good_status) {
+    if !checks.iter().all(Fields::has_valid_status) {
         let text = "Status for checks must 'passing', 'warning', 'critical'";
         return Err(DefinitionError::invalid(text));
     }

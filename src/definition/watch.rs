@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use super::check::headers;
 use super::probe::{HttpProbe, ProbeTls};
-use super::{DefinitionError, nothing_left};
+use super::{DefinitionError, reject_unknown_fields};
 use crate::types::Loose;
 
 /// The default timeout of an HTTP handler.
-const HANDLER_WITHIN: Duration = Duration::from_secs(10);
+const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What to watch, as written by the user. Which fields are used depends on the type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -223,7 +223,7 @@ impl WatchDefinition {
         };
         watched.question().map_err(DefinitionError::Invalid)?;
         let handler = handler(&mut from)?;
-        nothing_left(&from)?;
+        reject_unknown_fields(&from)?;
         Ok(Self { watched, handler })
     }
 }
@@ -276,9 +276,9 @@ fn http_handler(mut from: Loose) -> Result<Handler, DefinitionError> {
             },
             ..HttpProbe::default()
         },
-        within: from.duration("timeout")?.unwrap_or(HANDLER_WITHIN),
+        within: from.duration("timeout")?.unwrap_or(HANDLER_TIMEOUT),
     };
-    nothing_left(&from)?;
+    reject_unknown_fields(&from)?;
     Ok(handler)
 }
 

@@ -22,19 +22,19 @@ use tokio::net::UdpSocket;
 pub(super) struct Datagrams {
     socket: UdpSocket,
     /// Whether the socket is bound to all addresses (`0.0.0.0` or `::`).
-    is_open: bool,
+    is_wildcard: bool,
 }
 
 /// The client to answer, and the local address to answer from.
 #[derive(Clone, Copy)]
-pub(super) struct Way {
+pub(super) struct ReplyPath {
     pub(super) client: SocketAddr,
-    own: Option<Own>,
+    local: Option<PacketInfo>,
 }
 
 /// A local address, in the kernel's packet info format.
 #[derive(Clone, Copy)]
-enum Own {
+enum PacketInfo {
     V4(in_pktinfo),
     V6(in6_pktinfo),
 }
@@ -46,13 +46,16 @@ impl Datagrams {
     /// The operating system's error.
     pub(super) async fn bind(addr: SocketAddr) -> io::Result<Self> {
         let socket = UdpSocket::bind(addr).await?;
-        let is_open = addr.ip().is_unspecified();
-        if is_open && addr.is_ipv4() {
+        let is_wildcard = addr.ip().is_unspecified();
+        if is_wildcard && addr.is_ipv4() {
             setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
-        } else if is_open {
+        } else if is_wildcard {
             setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
         }
-        Ok(Self { socket, is_open })
+        Ok(Self {
+            socket,
+            is_wildcard,
+        })
     }
 
     /// Receives a datagram, truncating it to fit the buffer. Returns its length and the addresses
@@ -63,10 +66,16 @@ impl Datagrams {
     ///
     /// # Cancel safety
     /// This method is cancel safe.
-    pub(super) async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, Way)> {
-        if !self.is_open {
+    pub(super) async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, ReplyPath)> {
+        if !self.is_wildcard {
             let (length, client) = self.socket.recv_from(buffer).await?;
-            return Ok((length, Way { client, own: None }));
+            return Ok((
+                length,
+                ReplyPath {
+                    client,
+                    local: None,
+                },
+            ));
         }
         let receive = || receive(&self.socket, buffer);
         self.socket.async_io(Interest::READABLE, receive).await
@@ -76,25 +85,32 @@ impl Datagrams {
     ///
     /// # Errors
     /// The operating system's error.
-    pub(super) async fn send(&self, answer: &[u8], way: &Way) -> io::Result<()> {
-        let Some(own) = &way.own else {
-            return self.socket.send_to(answer, way.client).await.map(drop);
+    pub(super) async fn send(&self, answer: &[u8], reply_path: &ReplyPath) -> io::Result<()> {
+        let Some(local) = &reply_path.local else {
+            return self
+                .socket
+                .send_to(answer, reply_path.client)
+                .await
+                .map(drop);
         };
-        let own = match own {
-            Own::V4(own) => ControlMessage::Ipv4PacketInfo(own),
-            Own::V6(own) => ControlMessage::Ipv6PacketInfo(own),
+        let local = match local {
+            PacketInfo::V4(local) => ControlMessage::Ipv4PacketInfo(local),
+            PacketInfo::V6(local) => ControlMessage::Ipv6PacketInfo(local),
         };
-        let (parts, to) = ([IoSlice::new(answer)], SockaddrStorage::from(way.client));
+        let (parts, to) = (
+            [IoSlice::new(answer)],
+            SockaddrStorage::from(reply_path.client),
+        );
         let send = || {
             let (socket, flags) = (self.socket.as_raw_fd(), MsgFlags::empty());
-            let sent = sendmsg(socket, &parts, &[own], flags, Some(&to));
+            let sent = sendmsg(socket, &parts, &[local], flags, Some(&to));
             Ok(sent.map(drop)?)
         };
         self.socket.async_io(Interest::WRITABLE, send).await
     }
 }
 
-fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Way)> {
+fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, ReplyPath)> {
     let mut space = nix::cmsg_space!(in6_pktinfo);
     let mut parts = [IoSliceMut::new(buffer)];
     let (socket, flags) = (socket.as_raw_fd(), MsgFlags::empty());
@@ -103,24 +119,22 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Way)> {
     let client = client.ok_or_else(|| io::Error::other("a datagram without a sender"))?;
     // Clear the interface index, because the response may have to leave through a different
     // interface than the query arrived on.
-    let own = received.cmsgs()?.find_map(|message| match message {
-        ControlMessageOwned::Ipv4PacketInfo(own) => Some(Own::V4(in_pktinfo {
+    let local = received.cmsgs()?.find_map(|message| match message {
+        ControlMessageOwned::Ipv4PacketInfo(local) => Some(PacketInfo::V4(in_pktinfo {
             ipi_ifindex: 0,
-            ..own
+            ..local
         })),
-        ControlMessageOwned::Ipv6PacketInfo(own) => Some(Own::V6(in6_pktinfo {
+        ControlMessageOwned::Ipv6PacketInfo(local) => Some(PacketInfo::V6(in6_pktinfo {
             ipi6_ifindex: 0,
-            ..own
+            ..local
         })),
         _ => None,
     });
-    Ok((received.bytes, Way { client, own }))
+    Ok((received.bytes, ReplyPath { client, local }))
 }
 
 fn client(addr: &SockaddrStorage) -> Option<SocketAddr> {
-    let short = addr.as_sockaddr_in().map(|addr| SocketAddrV4::from(*addr));
-    let long = addr.as_sockaddr_in6().map(|addr| SocketAddrV6::from(*addr));
-    short
-        .map(SocketAddr::V4)
-        .or_else(|| long.map(SocketAddr::V6))
+    let v4 = addr.as_sockaddr_in().map(|addr| SocketAddrV4::from(*addr));
+    let v6 = addr.as_sockaddr_in6().map(|addr| SocketAddrV6::from(*addr));
+    v4.map(SocketAddr::V4).or_else(|| v6.map(SocketAddr::V6))
 }

@@ -26,12 +26,12 @@ const IS_TRUNCATED: u8 = 0b10;
 
 /// Limits on the size of a response and on its number of answer records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Room {
+pub(super) struct Limits {
     pub(super) bytes: u16,
     pub(super) answers: usize,
 }
 
-impl Room {
+impl Limits {
     /// The limits for one client. `payload` is the EDNS payload size that the client advertised.
     pub(super) fn new(transport: Transport, payload: Option<u16>, settings: &DnsConfig) -> Self {
         let bytes = match transport {
@@ -54,18 +54,18 @@ impl Room {
 /// A record that cannot be encoded.
 pub(super) fn write(
     message: &mut Message,
-    room: Room,
+    limits: Limits,
     settings: &DnsConfig,
 ) -> Result<Vec<u8>, ProtoError> {
     let is_compressed = !settings.disable_compression;
     let whole = message.answers.len();
-    if whole > room.answers {
-        message.answers.truncate(room.answers);
+    if whole > limits.answers {
+        message.answers.truncate(limits.answers);
         drop_unneeded(message);
     }
-    let mut written = match encode(message, room.bytes, is_compressed)? {
+    let mut written = match encode(message, limits.bytes, is_compressed)? {
         Some(written) => written,
-        None => write_part(message, room.bytes, is_compressed)?,
+        None => write_part(message, limits.bytes, is_compressed)?,
     };
     if settings.enable_truncate
         && message.answers.len() < whole
@@ -114,12 +114,12 @@ fn write_part(
 /// The encoded message, or `None` if it is longer than allowed.
 fn encode(
     message: &Message,
-    most: u16,
+    max_bytes: u16,
     is_compressed: bool,
 ) -> Result<Option<Vec<u8>>, ProtoError> {
     let mut bytes = Vec::with_capacity(usize::from(UDP_BYTES));
     let mut encoder = BinEncoder::new(&mut bytes);
-    encoder.set_max_size(most);
+    encoder.set_max_size(max_bytes);
     if !is_compressed {
         encoder.set_name_encoding(NameEncoding::Uncompressed);
     }
@@ -170,26 +170,26 @@ mod tests {
         message
     }
 
-    fn written(mut message: Message, room: Room, settings: &DnsConfig) -> (usize, Message) {
-        let bytes = write(&mut message, room, settings).unwrap();
+    fn written(mut message: Message, limits: Limits, settings: &DnsConfig) -> (usize, Message) {
+        let bytes = write(&mut message, limits, settings).unwrap();
         (bytes.len(), Message::from_vec(&bytes).unwrap())
     }
 
     #[test]
     fn a_client_that_says_nothing_gets_three_answers_and_eight_at_most() {
         let settings = settings("");
-        let room = |payload| Room::new(Transport::Udp, payload, &settings);
-        assert_eq!((room(None).bytes, room(None).answers), (512, 3));
-        assert_eq!(room(Some(100)), room(None));
+        let limits = |payload| Limits::new(Transport::Udp, payload, &settings);
+        assert_eq!((limits(None).bytes, limits(None).answers), (512, 3));
+        assert_eq!(limits(Some(100)), limits(None));
         assert_eq!(
-            (room(Some(4_096)).bytes, room(Some(4_096)).answers),
+            (limits(Some(4_096)).bytes, limits(Some(4_096)).answers),
             (4_096, 256)
         );
         let many = DnsConfig {
             udp_answer_limit: 100,
             ..settings
         };
-        assert_eq!(Room::new(Transport::Udp, None, &many).answers, 8);
+        assert_eq!(Limits::new(Transport::Udp, None, &many).answers, 8);
     }
 
     #[test]
@@ -197,13 +197,13 @@ mod tests {
         let settings = settings("dns_config { enable_truncate = true }");
         let addresses = || (1..=200).map(|last| address("web.service.consul.", last));
         for bytes in [512, 1_232, 1_233, 4_096] {
-            let room = Room {
+            let limits = Limits {
                 bytes,
                 answers: 1_000,
             };
             let (length, message) = written(
                 answer(RecordType::A, addresses().collect()),
-                room,
+                limits,
                 &settings,
             );
             let bytes = usize::from(bytes);
@@ -224,7 +224,7 @@ mod tests {
         message.additionals = (1..=9).map(|last| address(&target(last), last)).collect();
         let (_, message) = written(
             message,
-            Room::new(Transport::Udp, None, &settings),
+            Limits::new(Transport::Udp, None, &settings),
             &settings,
         );
         assert_eq!((message.answers.len(), message.additionals.len()), (3, 3));
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn names_are_written_in_full_on_demand() {
-        let room = Room {
+        let limits = Limits {
             bytes: 512,
             answers: 8,
         };
@@ -243,7 +243,7 @@ mod tests {
                 address("web.service.consul.", 2),
             ]
         };
-        let length = |text| written(answer(RecordType::A, addresses()), room, &settings(text)).0;
+        let length = |text| written(answer(RecordType::A, addresses()), limits, &settings(text)).0;
         let in_full = length("dns_config { disable_compression = true }");
         assert_eq!(
             in_full,
@@ -255,8 +255,9 @@ mod tests {
     fn one_answer_is_sent_whatever_its_length() {
         let text = hickory_proto::rr::rdata::TXT::from_bytes(vec![&[b'x'; 255]; 3]);
         let record = Record::from_rdata(name("s1.node.consul."), 0, RData::TXT(text));
-        let room = Room::new(Transport::Udp, None, &settings(""));
-        let (length, message) = written(answer(RecordType::TXT, vec![record]), room, &settings(""));
+        let limits = Limits::new(Transport::Udp, None, &settings(""));
+        let (length, message) =
+            written(answer(RecordType::TXT, vec![record]), limits, &settings(""));
         assert!(length > 512);
         assert_eq!(message.answers.len(), 1);
     }

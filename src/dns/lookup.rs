@@ -13,7 +13,7 @@ use tracing::debug;
 
 use super::records::{self, Question, Records};
 use super::responder::Responder;
-use super::target::{self, Asked};
+use super::target::{self, Target};
 use crate::state::{Answer, Instance, Query};
 
 /// The name of the service under which the servers are registered.
@@ -21,7 +21,7 @@ const SERVERS: &str = "consul";
 /// Maximum number of host names that are resolved for one response.
 const HOSTS_MAX: usize = 8;
 /// Maximum length of a CNAME chain that is followed within the domain. Matches Consul.
-const STEPS_MAX: u8 = 3;
+const CNAME_DEPTH_MAX: u8 = 3;
 
 impl Responder {
     /// The response to a query about a name in the domain.
@@ -34,9 +34,9 @@ impl Responder {
             RecordType::SOA | RecordType::NS => Ok(self.authority(question).await),
             RecordType::AXFR | RecordType::IXFR => Err(ResponseCode::NotImp),
             _ => {
-                let mut records = self.look(question, labels).await?;
+                let mut records = self.look_up(question, labels).await?;
                 if !records.hosts.is_empty() {
-                    self.follow(&mut records, question.kind).await;
+                    self.resolve_hosts(&mut records, question.kind).await;
                 }
                 Ok(records)
             }
@@ -58,7 +58,7 @@ impl Responder {
     }
 
     /// The records that the catalogue has for a name.
-    async fn look(
+    async fn look_up(
         &self,
         question: &Question<'_>,
         labels: &[String],
@@ -66,18 +66,18 @@ impl Responder {
         let is_srv = question.kind == RecordType::SRV;
         let ttl = seconds(self.settings.node_ttl);
         match target::read(labels, is_srv, &self.datacenter) {
-            Asked::Nothing => Err(ResponseCode::NXDomain),
-            Asked::Address(address) => {
+            Target::Nothing => Err(ResponseCode::NXDomain),
+            Target::Address(address) => {
                 Ok(records::of_address(address, &Question { ttl, ..*question }))
             }
-            Asked::Node(node) => match &*self.find(Query::NodeItems { node }).await? {
+            Target::Node(node) => match &*self.find(Query::NodeItems { node }).await? {
                 Answer::NodeItems(Some(items)) => {
                     let node = &items.node.info;
                     Ok(records::of_node(node, &Question { ttl, ..*question }))
                 }
                 _ => Err(ResponseCode::NXDomain),
             },
-            Asked::Service { name, tag } => {
+            Target::Service { name, tag } => {
                 let answer = self.instances(&name).await?;
                 let instances = self.served(&answer, tag.as_deref());
                 if instances.is_empty() {
@@ -86,14 +86,14 @@ impl Responder {
                 let ttl = seconds(records::ttl(&self.settings.service_ttl, &name));
                 let limit = self.settings.a_record_limit;
                 let is_limited = limit > 0 && !is_srv;
-                let most = if is_limited {
-                    question.most.min(limit)
+                let max_answers = if is_limited {
+                    question.max_answers.min(limit)
                 } else {
-                    question.most
+                    question.max_answers
                 };
                 let question = Question {
                     ttl,
-                    most,
+                    max_answers,
                     ..*question
                 };
                 Ok(records::of_service(&instances, &question))
@@ -135,13 +135,13 @@ impl Responder {
     }
 
     /// Resolves the host names in `records`, and adds their address records.
-    async fn follow(&self, records: &mut Records, kind: RecordType) {
+    async fn resolve_hosts(&self, records: &mut Records, kind: RecordType) {
         let ttl = records.answers.first().map_or(0, |record| record.ttl);
         let hosts = std::mem::take(&mut records.hosts)
             .into_iter()
             .take(HOSTS_MAX);
-        let looks = hosts.map(|host| self.addresses_of(host, kind, STEPS_MAX));
-        let found = join_all(looks).await.into_iter().flatten();
+        let lookups = hosts.map(|host| self.addresses_of(host, kind, CNAME_DEPTH_MAX));
+        let found = join_all(lookups).await.into_iter().flatten();
         let found = found.filter_map(|mut record| {
             record.ttl = ttl;
             let kinds = [RecordType::A, RecordType::AAAA, RecordType::CNAME];
@@ -159,23 +159,27 @@ impl Responder {
     fn addresses_of(&self, host: Name, kind: RecordType, steps: u8) -> BoxFuture<'_, Vec<Record>> {
         async move {
             let Some((zone, labels)) = self.zone(&host) else {
-                let is_long = kind == RecordType::AAAA;
-                let kind = if is_long { kind } else { RecordType::A };
+                let is_ipv6 = kind == RecordType::AAAA;
+                let kind = if is_ipv6 { kind } else { RecordType::A };
                 return self.recursors.addresses(&host, kind).await;
             };
-            let is_short = matches!(kind, RecordType::A | RecordType::AAAA);
+            let is_address_query = matches!(kind, RecordType::A | RecordType::AAAA);
             let question = Question {
                 zone,
                 name: &host,
-                kind: if is_short { kind } else { RecordType::ANY },
+                kind: if is_address_query {
+                    kind
+                } else {
+                    RecordType::ANY
+                },
                 ttl: 0,
                 adds_metadata: false,
-                most: HOSTS_MAX,
+                max_answers: HOSTS_MAX,
             };
             if steps == 0 {
                 return Vec::new();
             }
-            let Ok(found) = self.look(&question, &labels).await else {
+            let Ok(found) = self.look_up(&question, &labels).await else {
                 return Vec::new();
             };
             let mut answers = found.answers;

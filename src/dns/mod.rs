@@ -40,7 +40,7 @@ enum Transport {
 }
 
 /// Propagates the panic of a DNS task, so that the agent exits instead of running half broken.
-fn pass_panic_on(ended: Result<(), JoinError>) {
+fn propagate_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()
     {

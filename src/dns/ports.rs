@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::datagrams::Datagrams;
 use super::responder::Responder;
 use super::zone::Zone;
-use super::{Catalog, pass_panic_on, tcp, udp};
+use super::{Catalog, propagate_panic, tcp, udp};
 use crate::config::DnsConfig;
 use crate::host::why_not_bound;
 use crate::types::Datacenter;
@@ -133,7 +133,7 @@ impl Ports {
             serving.spawn(tcp::serve(tcp, Arc::clone(&responder)));
         }
         tokio::select! {
-            Some(ended) = serving.join_next() => pass_panic_on(ended),
+            Some(ended) = serving.join_next() => propagate_panic(ended),
             () = reloading => {}
             () = stop => {}
         }

@@ -31,7 +31,7 @@ pub(super) struct Question<'a> {
     /// The TTL of the records, in seconds.
     pub(super) ttl: u32,
     /// Maximum number of answer records to build.
-    pub(super) most: usize,
+    pub(super) max_answers: usize,
     /// Whether the metadata of nodes is added as additional records.
     pub(super) adds_metadata: bool,
 }
@@ -47,12 +47,12 @@ pub(super) struct Records {
 }
 
 /// The address of an instance or a node: an IP address or a host name.
-enum Place<'a> {
+enum Endpoint<'a> {
     Address(IpAddr),
     Host(&'a str),
 }
 
-impl<'a> Place<'a> {
+impl<'a> Endpoint<'a> {
     fn read(text: &'a str) -> Self {
         text.parse().map_or(Self::Host(text), Self::Address)
     }
@@ -67,20 +67,20 @@ impl<'a> Place<'a> {
         let own = Self::read(own);
         // If the service's address is the queried name, use the node's address to avoid a CNAME
         // loop.
-        let is_circle = matches!(own, Self::Host(host) if host_name(host).as_ref() == Some(asked));
-        if is_circle { node } else { own }
+        let is_loop = matches!(own, Self::Host(host) if host_name(host).as_ref() == Some(asked));
+        if is_loop { node } else { own }
     }
 }
 
 /// Whether an instance is healthy enough to be returned and has the requested tag.
 pub(super) fn is_served(instance: &Instance, tag: Option<&str>, only_passing: bool) -> bool {
-    let is_well = match instance.health() {
+    let is_healthy = match instance.health() {
         Health::Passing => true,
         Health::Warning => !only_passing,
         Health::Critical => false,
     };
     let mut tags = instance.service.service.tags.iter();
-    is_well && tag.is_none_or(|tag| tags.any(|own| own.eq_ignore_ascii_case(tag)))
+    is_healthy && tag.is_none_or(|tag| tags.any(|own| own.eq_ignore_ascii_case(tag)))
 }
 
 /// The TTL for a service's records. An exact name match wins, then the longest matching wildcard
@@ -116,16 +116,16 @@ fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut seen = HashSet::new();
     let mut host = None;
     for instance in instances {
-        match Place::of(instance, question.name) {
-            Place::Address(address) => {
+        match Endpoint::of(instance, question.name) {
+            Endpoint::Address(address) => {
                 if is_wanted(question.kind, address) && seen.insert(address) {
                     let record = address_record(question.name.clone(), address, question.ttl);
                     records.answers.push(record);
                 }
             }
-            Place::Host(name) => host = host.or(Some(name)),
+            Endpoint::Host(name) => host = host.or(Some(name)),
         }
-        if records.answers.len() >= question.most {
+        if records.answers.len() >= question.max_answers {
             break;
         }
     }
@@ -145,9 +145,9 @@ fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
         if !seen.insert((node, service.address.as_str(), service.port)) {
             continue;
         }
-        let (target, address) = match Place::of(instance, question.name) {
-            Place::Host(host) => (host_name(host), None),
-            Place::Address(address) => {
+        let (target, address) = match Endpoint::of(instance, question.name) {
+            Endpoint::Host(host) => (host_name(host), None),
+            Endpoint::Address(address) => {
                 let by_node = Some(node).filter(|_| service.address.is_empty());
                 let by_node = by_node.and_then(|node| question.zone.node(node));
                 let name = by_node.or_else(|| question.zone.address(address));
@@ -175,7 +175,7 @@ fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
                 None => records.hosts.push(target),
             }
         }
-        if records.answers.len() >= question.most {
+        if records.answers.len() >= question.max_answers {
             break;
         }
     }
@@ -196,15 +196,15 @@ fn weight(instance: &Instance) -> u16 {
 /// The address and the metadata of a node.
 pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
     let mut records = Records::default();
-    match Place::read(&node.address) {
-        Place::Address(address) if is_wanted(question.kind, address) => {
+    match Endpoint::read(&node.address) {
+        Endpoint::Address(address) if is_wanted(question.kind, address) => {
             let record = address_record(question.name.clone(), address, question.ttl);
             records.answers.push(record);
         }
-        Place::Host(host) if question.kind != RecordType::TXT => {
+        Endpoint::Host(host) if question.kind != RecordType::TXT => {
             records.add_alias(host, question);
         }
-        Place::Address(_) | Place::Host(_) => {}
+        Endpoint::Address(_) | Endpoint::Host(_) => {}
     }
     if matches!(question.kind, RecordType::TXT | RecordType::ANY) {
         records

@@ -19,7 +19,7 @@ use crate::host::descriptor_share;
 /// Maximum number of queries forwarded concurrently; further queries wait. Each uses a socket, so
 /// the limit is also capped at a twelfth of the file descriptors. The value is an estimate, far
 /// above one second's worth of queries, and should be reached only if a recursor hangs.
-const ASKED_MAX: usize = 256;
+const IN_FLIGHT_MAX: usize = 256;
 /// Length of a DNS header, in bytes.
 const HEADER_BYTES: usize = 12;
 /// Mask for the response code in the fourth byte of the header. Any code except the two below
@@ -34,7 +34,7 @@ pub(super) struct Recursors {
     addrs: Vec<SocketAddr>,
     strategy: RecursorStrategy,
     /// The timeout for each name server.
-    patience: Duration,
+    query_timeout: Duration,
     slots: Semaphore,
 }
 
@@ -43,8 +43,8 @@ impl Recursors {
         Self {
             addrs: settings.recursors.clone(),
             strategy: settings.recursor_strategy,
-            patience: settings.recursor_timeout,
-            slots: Semaphore::new(ASKED_MAX.min(descriptor_share() / 4)),
+            query_timeout: settings.recursor_timeout,
+            slots: Semaphore::new(IN_FLIGHT_MAX.min(descriptor_share() / 4)),
         }
     }
 
@@ -61,7 +61,7 @@ impl Recursors {
             order.shuffle(&mut rand::rng());
         }
         for recursor in order {
-            match timeout(self.patience, exchange(recursor, question, transport)).await {
+            match timeout(self.query_timeout, exchange(recursor, question, transport)).await {
                 Ok(Ok(answer)) if is_usable(&answer) => return Some(answer),
                 Ok(Ok(_refusal)) => debug!(addr = %recursor, "recursor has no answer"),
                 Ok(Err(error)) => debug!(addr = %recursor, %error, "recursor not asked"),
@@ -96,7 +96,7 @@ fn is_usable(answer: &[u8]) -> bool {
 /// Sends the query with a new random ID, so that a client that knows the ID of its own query cannot
 /// forge the response.
 async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
-    let own = with_number(question, rand::random());
+    let own = with_id(question, rand::random());
     let answer = match transport {
         Transport::Udp => exchange_datagrams(to, &own).await?,
         Transport::Tcp => {
@@ -109,7 +109,7 @@ async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::
         return Err(io::Error::other("the answer is to another question"));
     }
     let number = [0, 1].map(|at| question.get(at).copied().unwrap_or_default());
-    Ok(with_number(&answer, number))
+    Ok(with_id(&answer, number))
 }
 
 async fn exchange_datagrams(to: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
@@ -136,7 +136,7 @@ async fn exchange_datagrams(to: SocketAddr, question: &[u8]) -> io::Result<Vec<u
     }
 }
 
-fn with_number(message: &[u8], number: [u8; 2]) -> Vec<u8> {
+fn with_id(message: &[u8], number: [u8; 2]) -> Vec<u8> {
     let rest = message.iter().copied().skip(number.len());
     number.into_iter().chain(rest).collect()
 }
@@ -144,7 +144,7 @@ fn with_number(message: &[u8], number: [u8; 2]) -> Vec<u8> {
 /// Whether `answer` is the response to `question`. An error response may omit the question section,
 /// because the name server may have failed to parse it.
 fn is_answer(question: &[u8], answer: &[u8]) -> bool {
-    let is_same = match (asked(question), asked(answer)) {
+    let is_same = match (question_section(question), question_section(answer)) {
         (Some(question), Some(answer)) => question.eq_ignore_ascii_case(answer),
         _ => !is_usable(answer),
     };
@@ -153,7 +153,7 @@ fn is_answer(question: &[u8], answer: &[u8]) -> bool {
 }
 
 /// The raw question section of a message: name, type and class.
-fn asked(message: &[u8]) -> Option<&[u8]> {
+fn question_section(message: &[u8]) -> Option<&[u8]> {
     let rest = message.get(HEADER_BYTES..)?;
     let mut at = 0;
     loop {

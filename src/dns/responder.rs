@@ -9,7 +9,7 @@ use hickory_proto::rr::rdata::PTR;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use tracing::warn;
 
-use super::encode::{self, Room};
+use super::encode::{self, Limits};
 use super::records::{Question, Records};
 use super::recursors::Recursors;
 use super::request::{self, Fault};
@@ -57,7 +57,7 @@ impl Responder {
         };
         let query = request.queries.first()?;
         let payload = request.edns.as_ref().map(Edns::max_payload);
-        let room = Room::new(transport, payload, &self.settings);
+        let limits = Limits::new(transport, payload, &self.settings);
         let found = match self.zone(&query.name) {
             Some((zone, labels)) => {
                 let question = Question {
@@ -67,7 +67,7 @@ impl Responder {
                     ttl: 0,
                     adds_metadata: self.settings.enable_additional_node_meta_txt,
                     // Ask for one more record than fits, to detect that records were left out.
-                    most: room.answers.saturating_add(1),
+                    max_answers: limits.answers.saturating_add(1),
                 };
                 let started = std::time::Instant::now();
                 let found = self.answer(&question, &labels).await;
@@ -76,11 +76,11 @@ impl Responder {
             }
             None => match self.reverse(&query.name, query.query_type).await {
                 Some(found) => found,
-                None => return self.pass_on(packet, &request, transport).await,
+                None => return self.forward(packet, &request, transport).await,
             },
         };
         let mut answer = self.compose(&request, found);
-        match encode::write(&mut answer, room, &self.settings) {
+        match encode::write(&mut answer, limits, &self.settings) {
             Ok(answer) => Some(answer),
             Err(error) => {
                 warn!(name = %query.name, %error, "dns answer not written");
@@ -103,7 +103,7 @@ impl Responder {
         let mut answer = request::answer(request);
         answer.metadata.authoritative = true;
         answer.metadata.recursion_available = !self.recursors.is_empty();
-        let is_told = matches!(found, Ok(_) | Err(ResponseCode::NXDomain));
+        let is_definitive = matches!(found, Ok(_) | Err(ResponseCode::NXDomain));
         match found {
             Ok(records) => {
                 answer.answers = records.answers;
@@ -112,7 +112,7 @@ impl Responder {
             }
             Err(code) => answer.metadata.response_code = code,
         }
-        if is_told && answer.answers.is_empty() {
+        if is_definitive && answer.answers.is_empty() {
             let asked = request.queries.first();
             let zone = asked.and_then(|query| self.zone(&query.name));
             let zone = zone.map(|(zone, _)| zone).or_else(|| self.zones.first());
@@ -165,7 +165,7 @@ impl Responder {
     }
 
     /// Forwards a query about a name outside the domain to the recursors.
-    async fn pass_on(
+    async fn forward(
         &self,
         packet: &[u8],
         request: &Message,

@@ -10,7 +10,7 @@ const KINDS: &[&str] = &[
 
 /// What a queried name refers to.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum Target {
     /// A node.
     Node(String),
     /// The instances of a service.
@@ -28,7 +28,7 @@ pub(super) enum Asked {
 
 /// Parses the lowercase labels that precede the domain. `datacenter` is the agent's datacenter;
 /// names in any other are treated as nonexistent.
-pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Asked {
+pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target {
     let is_kind = |label: &str| KINDS.contains(&label);
     // RFC 2782 style SRV queries may omit the `service` label, as in `_web._tcp.consul`.
     let is_bare = |label: &str| is_srv && label.starts_with('_');
@@ -36,7 +36,7 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Asked {
         .iter()
         .rposition(|label| is_kind(label) || is_bare(label));
     let Some((at, kind)) = at.and_then(|at| Some((at, labels.get(at)?.as_str()))) else {
-        return Asked::Nothing;
+        return Target::Nothing;
     };
     let (kind, end) = if is_kind(kind) {
         (kind, at)
@@ -48,8 +48,8 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Asked {
     match kind {
         "addr" => address(parts),
         "service" if is_in(place, datacenter) => service(parts),
-        "node" if is_in(place, datacenter) && !parts.is_empty() => Asked::Node(parts.join(".")),
-        _ => Asked::Nothing,
+        "node" if is_in(place, datacenter) && !parts.is_empty() => Target::Node(parts.join(".")),
+        _ => Target::Nothing,
     }
 }
 
@@ -64,34 +64,34 @@ fn is_in(place: &[String], datacenter: &str) -> bool {
     }
 }
 
-fn service(parts: &[String]) -> Asked {
+fn service(parts: &[String]) -> Target {
     if let [name, tag] = parts
         && let (Some(name), Some(tag)) = (name.strip_prefix('_'), tag.strip_prefix('_'))
     {
         // RFC 2782 requires a protocol, and most clients write `tcp`; any other word there is a
         // tag.
         let tag = Some(tag).filter(|tag| !["tcp", ""].contains(tag));
-        return Asked::Service {
+        return Target::Service {
             name: name.to_owned(),
             tag: tag.map(ToOwned::to_owned),
         };
     }
     match parts {
-        [] => Asked::Nothing,
-        [tag @ .., name] => Asked::Service {
+        [] => Target::Nothing,
+        [tag @ .., name] => Target::Service {
             name: name.clone(),
             tag: Some(tag.join(".")).filter(|tag| !tag.is_empty()),
         },
     }
 }
 
-fn address(parts: &[String]) -> Asked {
+fn address(parts: &[String]) -> Target {
     let [digits] = parts else {
-        return Asked::Nothing;
+        return Target::Nothing;
     };
     // `from_str_radix` would accept a sign as well.
     if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return Asked::Nothing;
+        return Target::Nothing;
     }
     let address = match digits.len() {
         8 => u32::from_str_radix(digits, 16)
@@ -102,20 +102,20 @@ fn address(parts: &[String]) -> Asked {
             .map(|bits| IpAddr::from(Ipv6Addr::from_bits(bits))),
         _ => None,
     };
-    address.map_or(Asked::Nothing, Asked::Address)
+    address.map_or(Target::Nothing, Target::Address)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(name: &str, is_srv: bool) -> Asked {
+    fn read(name: &str, is_srv: bool) -> Target {
         let labels: Vec<String> = name.split('.').map(ToOwned::to_owned).collect();
         super::read(&labels, is_srv, "dc1")
     }
 
-    fn service(name: &str, tag: Option<&str>) -> Asked {
-        Asked::Service {
+    fn service(name: &str, tag: Option<&str>) -> Target {
+        Target::Service {
             name: name.to_owned(),
             tag: tag.map(ToOwned::to_owned),
         }
@@ -146,23 +146,23 @@ mod tests {
     fn only_srv_questions_may_leave_the_label_service_out() {
         assert_eq!(read("_web._tcp", true), service("web", None));
         assert_eq!(read("_web._tcp.dc1", true), service("web", None));
-        assert_eq!(read("_web._tcp", false), Asked::Nothing);
+        assert_eq!(read("_web._tcp", false), Target::Nothing);
     }
 
     #[test]
     fn a_node_may_have_dots_in_its_name() {
-        assert_eq!(read("s1.node", false), Asked::Node("s1".to_owned()));
-        assert_eq!(read("a.b.node.dc1", false), Asked::Node("a.b".to_owned()));
+        assert_eq!(read("s1.node", false), Target::Node("s1".to_owned()));
+        assert_eq!(read("a.b.node.dc1", false), Target::Node("a.b".to_owned()));
     }
 
     #[test]
     fn an_address_is_read_from_its_digits_alone() {
-        let address = |text: &str| Asked::Address(text.parse().unwrap());
+        let address = |text: &str| Target::Address(text.parse().unwrap());
         assert_eq!(read("7f000b47.addr.dc1", false), address("127.0.11.71"));
         let long = "20010db8000000000000000000000005.addr";
         assert_eq!(read(long, false), address("2001:db8::5"));
         for name in ["7f000b4.addr", "+f000b47.addr", "x.7f000b47.addr", "addr"] {
-            assert_eq!(read(name, false), Asked::Nothing, "{name}");
+            assert_eq!(read(name, false), Target::Nothing, "{name}");
         }
     }
 
@@ -181,7 +181,7 @@ mod tests {
             "web.ingress",
             "web",
         ] {
-            assert_eq!(read(name, true), Asked::Nothing, "{name}");
+            assert_eq!(read(name, true), Target::Nothing, "{name}");
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::responder::Responder;
-use super::{QUESTION_BYTES_MAX, Transport, pass_panic_on};
+use super::{QUESTION_BYTES_MAX, Transport, propagate_panic};
 use crate::host::{Refused, descriptor_share};
 
 /// Maximum number of open connections, also capped at a twelfth of the file descriptors. Excess
@@ -22,9 +22,9 @@ use crate::host::{Refused, descriptor_share};
 const CONNECTIONS_MAX: usize = 500;
 /// Timeout for an idle connection and for writing a response. The value is an estimate: resolvers
 /// send their query immediately and reconnect when needed.
-const PATIENCE: Duration = Duration::from_secs(10);
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff after a failed accept, which usually means that file descriptors have run out.
-const ACCEPT_REST: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts and serves connections. Never returns.
 pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
@@ -34,7 +34,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
     loop {
         let accepted = tokio::select! {
             Some(ended) = connections.join_next() => {
-                pass_panic_on(ended);
+                propagate_panic(ended);
                 continue;
             }
             accepted = listener.accept() => accepted,
@@ -45,7 +45,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
                 if let Some(count) = refused.tell() {
                     warn!(%error, count, "dns accept failed");
                 }
-                tokio::time::sleep(ACCEPT_REST).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
@@ -57,7 +57,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
         };
         let responder = Arc::clone(&responder);
         connections.spawn(async move {
-            if let Err(error) = converse(stream, &responder).await {
+            if let Err(error) = serve_connection(stream, &responder).await {
                 debug!(addr = %client, %error, "dns connection broken");
             }
             drop(slot);
@@ -66,9 +66,9 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
 }
 
 /// Answers one query after the other until the client closes the connection.
-async fn converse(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::Result<()> {
+async fn serve_connection(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    while let Ok(question) = timeout(PATIENCE, read(&mut stream, QUESTION_BYTES_MAX)).await {
+    while let Ok(question) = timeout(IO_TIMEOUT, read(&mut stream, QUESTION_BYTES_MAX)).await {
         let Some(answer) = responder
             .load_full()
             .respond(&question?, Transport::Tcp)
@@ -76,7 +76,7 @@ async fn converse(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::
         else {
             break;
         };
-        timeout(PATIENCE, write(&mut stream, &answer)).await??;
+        timeout(IO_TIMEOUT, write(&mut stream, &answer)).await??;
     }
     Ok(())
 }
@@ -85,10 +85,10 @@ async fn converse(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::
 /// claims.
 ///
 /// # Errors
-/// An error of the socket, the end of the stream, or a message longer than `most` bytes.
-pub(super) async fn read(stream: &mut TcpStream, most: usize) -> io::Result<Vec<u8>> {
+/// An error of the socket, the end of the stream, or a message longer than `max_bytes` bytes.
+pub(super) async fn read(stream: &mut TcpStream, max_bytes: usize) -> io::Result<Vec<u8>> {
     let length = stream.read_u16().await?;
-    if usize::from(length) > most {
+    if usize::from(length) > max_bytes {
         return Err(io::Error::other("the message is too long"));
     }
     let mut message = Vec::new();

@@ -13,9 +13,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-use super::datagrams::{Datagrams, Way};
+use super::datagrams::{Datagrams, ReplyPath};
 use super::responder::Responder;
-use super::{QUESTION_BYTES_MAX, Transport, pass_panic_on, request};
+use super::{QUESTION_BYTES_MAX, Transport, propagate_panic, request};
 use crate::host::Refused;
 
 /// Maximum number of queries waiting for a server or a recursor. Further queries get SERVFAIL, so
@@ -23,7 +23,7 @@ use crate::host::Refused;
 /// queries, and should be reached only if no server responds.
 const WAITING_MAX: usize = 1_024;
 /// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
-const RECEIVE_REST: Duration = Duration::from_millis(100);
+const RECEIVE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Answers queries on a socket. Never returns.
 ///
@@ -38,21 +38,21 @@ pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>)
     loop {
         let received = tokio::select! {
             Some(ended) = waiting.join_next() => {
-                pass_panic_on(ended);
+                propagate_panic(ended);
                 continue;
             }
             received = socket.receive(&mut buffer) => received,
         };
-        let (question, way) = match received {
-            Ok((length, way)) => {
+        let (question, reply_path) = match received {
+            Ok((length, reply_path)) => {
                 let question = buffer.get(..length).unwrap_or_default();
-                (Bytes::copy_from_slice(question), way)
+                (Bytes::copy_from_slice(question), reply_path)
             }
             Err(error) => {
                 if let Some(count) = failed.tell() {
                     warn!(%error, count, "dns receive failed");
                 }
-                tokio::time::sleep(RECEIVE_REST).await;
+                tokio::time::sleep(RECEIVE_BACKOFF).await;
                 continue;
             }
         };
@@ -60,13 +60,13 @@ pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>)
         let mut answering = async move { responder.respond(&asked, Transport::Udp).await }.boxed();
         let first = poll_fn(|context| Poll::Ready(answering.poll_unpin(context))).await;
         if let Poll::Ready(answer) = first {
-            send(&socket, &way, answer).await;
+            send(&socket, &reply_path, answer).await;
             continue;
         }
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
             send(
                 &socket,
-                &way,
+                &reply_path,
                 request::refusal(&question, ResponseCode::ServFail),
             )
             .await;
@@ -74,16 +74,16 @@ pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>)
         };
         let socket = Arc::clone(&socket);
         waiting.spawn(async move {
-            send(&socket, &way, answering.await).await;
+            send(&socket, &reply_path, answering.await).await;
             drop(slot);
         });
     }
 }
 
-async fn send(socket: &Datagrams, way: &Way, answer: Option<Vec<u8>>) {
+async fn send(socket: &Datagrams, reply_path: &ReplyPath, answer: Option<Vec<u8>>) {
     if let Some(answer) = answer
-        && let Err(error) = socket.send(&answer, way).await
+        && let Err(error) = socket.send(&answer, reply_path).await
     {
-        debug!(addr = %way.client, %error, "dns answer not sent");
+        debug!(addr = %reply_path.client, %error, "dns answer not sent");
     }
 }

@@ -14,7 +14,7 @@ use super::LogLimiter;
 const PARTS: u64 = 3;
 
 /// The minimum time between two log lines about failed accepts on a port.
-const SILENCE: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Raises the soft limit on open files to the hard limit, as Go's runtime does. The low default,
 /// usually 1,024, only matters to programs that call `select`. On failure the limit is unchanged.
@@ -46,7 +46,7 @@ pub struct Refused(LogLimiter<()>);
 
 impl Default for Refused {
     fn default() -> Self {
-        Self(LogLimiter::every(SILENCE))
+        Self(LogLimiter::every(LOG_INTERVAL))
     }
 }
 

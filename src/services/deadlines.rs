@@ -9,23 +9,23 @@ use crate::types::Health;
 
 /// The checks and services whose deadlines have passed.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Rung {
+pub(super) struct Overdue {
     /// TTL checks that no client renewed in time.
     pub(super) expired: Vec<String>,
     /// Services that have been critical for too long, as (service id, check id). The caller must
     /// deregister them.
-    pub(super) lost: Vec<(String, String)>,
+    pub(super) to_deregister: Vec<(String, String)>,
 }
 
 impl Table {
     /// Processes all deadlines that have passed, and schedules the next wake-up.
-    pub(super) fn ring(&mut self, at: Moment) -> Rung {
-        let mut rung = Rung::default();
+    pub(super) fn process_deadlines(&mut self, at: Moment) -> Overdue {
+        let mut overdue = Overdue::default();
         let is_due = |time: Option<_>| time.is_some_and(|time| time <= at.now);
         let rows = self.checks.iter();
         let expired = rows.filter(|(_, row)| is_due(row.expires));
-        rung.expired = expired.map(|(id, _)| id.clone()).collect();
-        for id in &rung.expired {
+        overdue.expired = expired.map(|(id, _)| id.clone()).collect();
+        for id in &overdue.expired {
             self.expire(id, at);
         }
         let rows = self.checks.iter();
@@ -41,15 +41,17 @@ impl Table {
         let mut services = BTreeSet::new();
         for (id, row) in &self.checks {
             if is_due(row.reaped_at()) && services.insert(&row.check.service_id) {
-                rung.lost.push((row.check.service_id.clone(), id.clone()));
+                overdue
+                    .to_deregister
+                    .push((row.check.service_id.clone(), id.clone()));
             }
         }
         let times = self.checks.values().flat_map(|row| {
             let reaped = row.reaped_at().filter(|time| *time > at.now);
             [row.expires, row.output_due, reaped]
         });
-        self.alarm = times.flatten().min();
-        rung
+        self.next_deadline = times.flatten().min();
+        overdue
     }
 
     /// Marks a TTL check as critical. The new output quotes the last reported output.

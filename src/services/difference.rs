@@ -42,7 +42,7 @@ impl Table {
     /// Deregistrations come first, because ids are case-insensitive in the catalogue: removing
     /// `Web` after writing `web` would remove both. `one_at_a_time` limits the command to one
     /// service, to isolate the cause after a larger command was rejected.
-    pub(super) fn next_batch(&self, is_careful: bool) -> Option<Batch> {
+    pub(super) fn next_batch(&self, one_at_a_time: bool) -> Option<Batch> {
         if let Some(id) = self.gone_services.first() {
             let checks = self
                 .gone_checks
@@ -59,7 +59,7 @@ impl Table {
             let command = self.deregister(None, Some(id));
             return Some(Batch { command, marks });
         }
-        self.registrations(is_careful)
+        self.registrations(one_at_a_time)
     }
 
     fn deregister(&self, service: Option<&String>, check: Option<&String>) -> Command {
@@ -72,9 +72,9 @@ impl Table {
 
     /// Builds a command that registers the unsynced services and checks. Its first registration
     /// also updates the node, if needed.
-    fn registrations(&self, is_careful: bool) -> Option<Batch> {
+    fn registrations(&self, one_at_a_time: bool) -> Option<Batch> {
         let mut groups = self.groups();
-        if is_careful {
+        if one_at_a_time {
             groups.truncate(1);
         }
         if !self.node_stamp.is_synced() {
@@ -176,7 +176,7 @@ impl Table {
             return;
         };
         let is_same = found.node.info == self.node;
-        self.node_stamp = judged(self.node_stamp, is_same);
+        self.node_stamp = after_comparison(self.node_stamp, is_same);
         self.compare_services(found);
         self.compare_checks(found);
     }
@@ -208,7 +208,7 @@ impl Table {
                 let service = Arc::make_mut(&mut row.service);
                 service.tags.clone_from(&remote.tags);
             }
-            row.stamp = judged(row.stamp, row.service == *remote);
+            row.stamp = after_comparison(row.stamp, row.service == *remote);
         }
         for (id, row) in &mut self.services {
             if !there.contains(id.as_str()) {
@@ -243,7 +243,7 @@ impl Table {
             } else {
                 row.check == *remote
             };
-            row.stamp = judged(row.stamp, is_same);
+            row.stamp = after_comparison(row.stamp, is_same);
         }
         for (id, row) in &mut self.checks {
             if !there.contains(id.as_str()) {
@@ -255,7 +255,7 @@ impl Table {
 }
 
 /// Marks a row as synced if it equals its catalogue entry, and as unsynced otherwise.
-const fn judged(stamp: Stamp, is_same: bool) -> Stamp {
+const fn after_comparison(stamp: Stamp, is_same: bool) -> Stamp {
     Stamp {
         changed: stamp.changed,
         synced: if is_same { stamp.changed } else { 0 },

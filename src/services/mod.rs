@@ -56,17 +56,17 @@ struct Shared {
     connector: ArcSwap<run::Connector>,
     /// Held during a registration or deregistration, so that files are written in the same order as
     /// the table changes.
-    keeping: tokio::sync::Mutex<()>,
+    persist_lock: tokio::sync::Mutex<()>,
     /// Notified of every change.
     changes: watch::Sender<()>,
     /// Notified when the set of checks to run has changed.
     plans: watch::Sender<()>,
     /// Notified when the table's next deadline has moved to an earlier time.
-    alarm: Notify,
+    deadline_changed: Notify,
     /// The sequence number of the latest sync request from [`Services::synced`].
-    wishes: watch::Sender<u64>,
+    sync_requests: watch::Sender<u64>,
     /// Incremented to request a full comparison with the catalogue.
-    looks: watch::Sender<u64>,
+    compare_requests: watch::Sender<u64>,
     progress: watch::Sender<Progress>,
     /// Whether this node is in the catalogue.
     is_listed: watch::Sender<bool>,
@@ -102,12 +102,12 @@ impl Services {
             table: Mutex::new(Table::new(rules, node)),
             keeper,
             connector: ArcSwap::default(),
-            keeping: tokio::sync::Mutex::default(),
+            persist_lock: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
             plans: watch::Sender::default(),
-            alarm: Notify::new(),
-            wishes: watch::Sender::default(),
-            looks: watch::Sender::default(),
+            deadline_changed: Notify::new(),
+            sync_requests: watch::Sender::default(),
+            compare_requests: watch::Sender::default(),
             progress: watch::Sender::new(Progress::IDLE),
             is_listed: watch::Sender::default(),
         }))
@@ -123,7 +123,7 @@ impl Services {
     pub async fn run(&self, catalogue: Arc<dyn Catalogue>) {
         let synchronising = Box::pin(self.synchronise(&*catalogue));
         let running = Box::pin(run::supervise(self.clone(), Arc::clone(&catalogue)));
-        let watching = Box::pin(self.watch_time());
+        let watching = Box::pin(self.run_timers());
         tokio::join!(synchronising, running, watching);
     }
 
@@ -181,19 +181,19 @@ impl Services {
     fn change<T>(&self, change: impl FnOnce(&mut Table, Moment) -> T) -> T {
         let at = Moment {
             now: Instant::now(),
-            draw: rand::rng().random(),
+            jitter: rand::rng().random(),
         };
         let (done, is_earlier, is_replanned) = {
             let mut table = lock(&self.0.table);
-            let (alarm, plan) = (table.alarm, table.plan);
+            let (next_deadline, plan) = (table.next_deadline, table.plan);
             let done = change(&mut table, at);
             let is_earlier = table
-                .alarm
-                .is_some_and(|new| alarm.is_none_or(|old| new < old));
+                .next_deadline
+                .is_some_and(|new| next_deadline.is_none_or(|old| new < old));
             (done, is_earlier, table.plan != plan)
         };
         if is_earlier {
-            self.0.alarm.notify_one();
+            self.0.deadline_changed.notify_one();
         }
         if is_replanned {
             self.0.plans.send_replace(());

@@ -51,7 +51,7 @@ impl Services {
         for check in &definition.checks {
             self.may_run(check, Origin::Api)?;
         }
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         let mut files = vec![FileChange::service(&definition.service)];
         let service = definition.service;
         self.change(|table, at| {
@@ -75,7 +75,7 @@ impl Services {
     /// As [`Self::register`], or its service doesn't exist.
     pub async fn register_check(&self, check: CheckDefinition) -> Done {
         self.may_run(&check, Origin::Api)?;
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         let service = &check.service_id;
         if !service.is_empty() && self.service(service).is_none() {
             let text = format!("ServiceID {service:?} does not exist");
@@ -91,7 +91,7 @@ impl Services {
     /// The service doesn't exist, or its files cannot be removed, in which case it reappears after
     /// a restart.
     pub async fn deregister(&self, id: &str) -> Done {
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         let checks = self.change(|table, at| table.remove_service(id, at));
         let checks = checks.ok_or_else(|| ServicesError::no_service(id))?;
         let mut files = vec![FileChange::no_service(id)];
@@ -104,7 +104,7 @@ impl Services {
     /// # Errors
     /// As [`Self::deregister`].
     pub async fn deregister_check(&self, id: &str) -> Done {
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         if !self.change(|table, at| table.remove_check(id, at)) {
             return Err(ServicesError::no_check(id));
         }
@@ -117,7 +117,7 @@ impl Services {
     /// # Errors
     /// The check doesn't exist, or isn't a TTL check.
     pub async fn speak(&self, id: &str, status: Health, text: &str) -> Result<bool, ServicesError> {
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         let definition = self.read(|table| {
             let row = table.checks.get(id);
             row.map(|row| row.definition.clone())
@@ -131,12 +131,12 @@ impl Services {
             return Err(ServicesError::Failed(text));
         };
         let output = self.cut(text, definition.output_max);
-        let is_news = self.change(|table, at| table.speak(id, status, &output, at));
+        let needs_sync = self.change(|table, at| table.speak(id, status, &output, at));
         let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
         let expires_ms = self.0.keeper.now_ms().saturating_add(ttl_ms);
         let file = FileChange::state(id, status, &output, expires_ms);
         self.keep(vec![file]).await?;
-        Ok(is_news.unwrap_or(false))
+        Ok(needs_sync.unwrap_or(false))
     }
 
     /// Truncates a check's output to the size limit, and appends Consul's truncation notice.
@@ -155,7 +155,7 @@ impl Services {
     /// # Errors
     /// The service doesn't exist, or the files cannot be written.
     pub async fn maintain(&self, service: Option<&str>, is_on: bool, reason: &str) -> Done {
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         if let Some(id) = service
             && self.service(id).is_none()
         {

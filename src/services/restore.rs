@@ -21,7 +21,7 @@ impl Services {
     /// A definition that cannot be used is logged and skipped. That is rare, since the
     /// configuration has already been validated.
     pub async fn take_files(&self, services: &[Value], checks: &[Value]) {
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         let services = self.usable(services, ServiceDefinition::read, |it| it.checks.as_slice());
         let checks = self.usable(checks, CheckDefinition::read, std::slice::from_ref);
         let own = |table: &Table| {
@@ -94,7 +94,7 @@ impl Services {
     /// Restores what was registered over the API before the restart. A definition from a
     /// configuration file takes precedence.
     pub async fn restore(&self) {
-        let _in_order = self.0.keeping.lock().await;
+        let _in_order = self.0.persist_lock.lock().await;
         let mut outdated = Vec::new();
         for service in self.kept(SERVICES, read_service).await {
             if self.service(&service.id).is_some() {
@@ -114,7 +114,7 @@ impl Services {
         self.change(|table, at| {
             let ids: Vec<String> = table.checks.keys().cloned().collect();
             for id in ids {
-                if let Some((status, output)) = self.last_word(&id, &states) {
+                if let Some((status, output)) = self.last_ttl_state(&id, &states) {
                     table.set_state(&id, status, &output, at);
                 } else if let Some(row) = table.checks.get_mut(&id) {
                     let definition = row.definition.as_ref();
@@ -150,7 +150,7 @@ impl Services {
     }
 
     /// The latest reported state of a TTL check, if it hasn't expired.
-    fn last_word(&self, id: &str, states: &[Value]) -> Option<(Health, String)> {
+    fn last_ttl_state(&self, id: &str, states: &[Value]) -> Option<(Health, String)> {
         let text = |state: &Value, field: &str| {
             let value = state.get(field).and_then(Value::as_str);
             value.unwrap_or_default().to_owned()

@@ -21,7 +21,7 @@ use crate::state::{Applied, Command, NodeInfo, NodeItems};
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
 /// In clusters with more agents than this, the time between two comparisons grows, as in Consul.
-const SMALL: usize = 128;
+const SCALE_THRESHOLD: usize = 128;
 
 /// Backoff after a failed sync. It is short because the server has already held the failed request
 /// for some time.
@@ -29,7 +29,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Backoff after the catalogue rejected a write. It is long because a retry can only succeed after
 /// the catalogue changes or an operator intervenes.
-const REFUSED_AFTER: Duration = Duration::from_secs(15);
+const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
 /// The index of a catalogue read, and the node's entry if it exists.
 type IndexedNode = (u64, Option<NodeItems>);
@@ -65,7 +65,7 @@ pub trait Catalogue: Send + Sync + 'static {
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     /// The sequence number of the latest completed sync request, whether or not it succeeded.
-    pub(super) met: u64,
+    pub(super) completed: u64,
     /// The result of the latest completed request.
     pub(super) outcome: Result<(), String>,
 }
@@ -74,14 +74,14 @@ impl Progress {
     /// Used while the sync task isn't running. Every request counts as completed, so no caller
     /// blocks.
     pub(super) const IDLE: Self = Self {
-        met: u64::MAX,
+        completed: u64::MAX,
         outcome: Ok(()),
     };
 }
 
 /// State that the sync task keeps between rounds.
 #[derive(Debug, Default)]
-struct Memory {
+struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
     last_error: Option<String>,
@@ -101,12 +101,12 @@ impl Services {
             return Ok(());
         }
         let mut progress = self.0.progress.subscribe();
-        let mut wish = 0;
-        self.0.wishes.send_modify(|last| {
+        let mut request = 0;
+        self.0.sync_requests.send_modify(|last| {
             *last = last.saturating_add(1);
-            wish = *last;
+            request = *last;
         });
-        match progress.wait_for(|now| now.met >= wish).await {
+        match progress.wait_for(|now| now.completed >= request).await {
             Ok(now) => now.outcome.clone(),
             Err(_nobody_synchronises) => Ok(()),
         }
@@ -115,53 +115,53 @@ impl Services {
     /// Requests a comparison with the catalogue soon, because the servers or the node's own data
     /// have changed.
     pub fn look_again(&self) {
-        self.0.looks.send_modify(|looks| {
-            *looks = looks.saturating_add(1);
+        self.0.compare_requests.send_modify(|compare_requests| {
+            *compare_requests = compare_requests.saturating_add(1);
         });
     }
 
     /// Synchronises until the future is dropped.
     pub(super) async fn synchronise(&self, catalogue: &dyn Catalogue) {
-        let _idle_after = IdleAfter(self);
-        let mut memory = Memory::default();
-        let mut wishes = self.0.wishes.subscribe();
-        let mut looks = self.0.looks.subscribe();
+        let _idle_after = IdleOnDrop(self);
+        let mut state = SyncState::default();
+        let mut sync_requests = self.0.sync_requests.subscribe();
+        let mut compare_requests = self.0.compare_requests.subscribe();
         let mut changes = self.0.changes.subscribe();
-        self.meet(0, Err("not synchronised yet".to_owned()));
+        self.complete(0, Err("not synchronised yet".to_owned()));
         loop {
             tokio::select! {
                 biased;
                 () = catalogue.ready() => {}
-                () = self.turn_away() => {}
+                () = self.fail_requests() => {}
             }
-            let is_due = memory.compare_at.is_none_or(|at| at <= Instant::now());
-            if is_due || looks.has_changed().unwrap_or(false) {
-                looks.mark_unchanged();
-                memory.is_compared = false;
+            let is_due = state.compare_at.is_none_or(|at| at <= Instant::now());
+            if is_due || compare_requests.has_changed().unwrap_or(false) {
+                compare_requests.mark_unchanged();
+                state.is_compared = false;
             }
-            let wish = *wishes.borrow_and_update();
-            let outcome = self.round(catalogue, &mut memory).await;
-            Self::tell(&outcome, &mut memory);
+            let request = *sync_requests.borrow_and_update();
+            let outcome = self.round(catalogue, &mut state).await;
+            Self::log_outcome(&outcome, &mut state);
             if outcome.is_err() {
                 // Also fail the requests that arrived during this round, instead of making them
                 // wait for another round that will probably fail.
-                let wish = *wishes.borrow_and_update();
-                self.meet(wish, outcome);
+                let request = *sync_requests.borrow_and_update();
+                self.complete(request, outcome);
                 sleep(RETRY_AFTER).await;
                 continue;
             }
-            self.meet(wish, outcome);
-            let compare_at = memory.compare_at.unwrap_or_else(Instant::now);
+            self.complete(request, outcome);
+            let compare_at = state.compare_at.unwrap_or_else(Instant::now);
             let has_work = async {
-                while memory.waits_for_upgrade || self.read(Table::is_synced) {
+                while state.waits_for_upgrade || self.read(Table::is_synced) {
                     let _self_holds_the_sender = changes.changed().await;
                 }
             };
             tokio::select! {
-                Ok(()) = wishes.changed() => {}
+                Ok(()) = sync_requests.changed() => {}
                 () = has_work => {}
                 // `changed` marks the request as seen. Undo that, so the next iteration acts on it.
-                Ok(()) = looks.changed() => looks.mark_changed(),
+                Ok(()) = compare_requests.changed() => compare_requests.mark_changed(),
                 () = sleep_until(compare_at) => {}
             }
         }
@@ -169,40 +169,43 @@ impl Services {
 
     /// Fails all requests while the agent has no servers, so that callers don't wait. Never
     /// returns.
-    async fn turn_away(&self) {
-        let mut wishes = self.0.wishes.subscribe();
+    async fn fail_requests(&self) {
+        let mut sync_requests = self.0.sync_requests.subscribe();
         loop {
-            let wish = *wishes.borrow_and_update();
-            self.meet(wish, Err("No known Consul servers".to_owned()));
-            if wishes.changed().await.is_err() {
+            let request = *sync_requests.borrow_and_update();
+            self.complete(request, Err("No known Consul servers".to_owned()));
+            if sync_requests.changed().await.is_err() {
                 return std::future::pending().await;
             }
         }
     }
 
-    fn meet(&self, wish: u64, outcome: Result<(), String>) {
-        let progress = Progress { met: wish, outcome };
+    fn complete(&self, request: u64, outcome: Result<(), String>) {
+        let progress = Progress {
+            completed: request,
+            outcome,
+        };
         self.0.progress.send_replace(progress);
     }
 
-    fn tell(outcome: &Result<(), String>, memory: &mut Memory) {
+    fn log_outcome(outcome: &Result<(), String>, state: &mut SyncState) {
         match outcome {
-            Ok(()) => memory.last_error = None,
-            Err(error) if memory.last_error.as_ref() == Some(error) => {}
+            Ok(()) => state.last_error = None,
+            Err(error) if state.last_error.as_ref() == Some(error) => {}
             Err(error) => {
                 warn!(target: "agent.anti_entropy", %error, "failed to sync remote state");
-                memory.last_error = Some(error.clone());
+                state.last_error = Some(error.clone());
             }
         }
     }
 
     /// Compares with the catalogue if that is due, and writes the differences.
-    async fn round(&self, catalogue: &dyn Catalogue, memory: &mut Memory) -> Result<(), String> {
-        let waited = memory.waits_for_upgrade;
-        memory.waits_for_upgrade = catalogue.enter_as_before().await?;
-        if memory.waits_for_upgrade {
+    async fn round(&self, catalogue: &dyn Catalogue, state: &mut SyncState) -> Result<(), String> {
+        let waited = state.waits_for_upgrade;
+        state.waits_for_upgrade = catalogue.enter_as_before().await?;
+        if state.waits_for_upgrade {
             self.0.is_listed.send_replace(true);
-            memory.compare_at = Some(next_comparison(catalogue.agents()));
+            state.compare_at = Some(next_comparison(catalogue.agents()));
             if !waited {
                 warn!(target: "agent.anti_entropy",
                     "services and checks are not in the catalogue until all servers are upgraded");
@@ -210,41 +213,41 @@ impl Services {
             return Ok(());
         }
         self.change(|table, _| table.set_node(catalogue.node()));
-        if !memory.is_compared {
+        if !state.is_compared {
             let node = self.read(|table| table.node.name.to_string());
             let (_, found) = catalogue.look(node, None).await?;
             self.change(|table, _| table.compare(found.as_ref()));
-            memory.is_compared = true;
-            memory.compare_at = Some(next_comparison(catalogue.agents()));
+            state.is_compared = true;
+            state.compare_at = Some(next_comparison(catalogue.agents()));
         }
         let refused = self.write_all(catalogue).await?;
-        if refused != memory.refused
+        if refused != state.refused
             && let Some(error) = &refused
         {
             error!(target: "agent.anti_entropy", %error, "refused by the catalogue");
         }
         if refused.is_some() {
-            memory.compare_at = Some(Instant::now() + REFUSED_AFTER);
+            state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
         }
-        memory.refused = refused;
+        state.refused = refused;
         self.0.is_listed.send_replace(true);
         Ok(())
     }
 
     /// Writes all unsynced rows. Returns a description of the last rejected write, if any.
     async fn write_all(&self, catalogue: &dyn Catalogue) -> Result<Option<String>, String> {
-        let mut is_careful = false;
+        let mut one_at_a_time = false;
         let mut refused = None;
-        while let Some(batch) = self.read(|table| table.next_batch(is_careful)) {
+        while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
             let applied = catalogue.write(batch.command.clone()).await?;
             if let Applied::Refused(why) = applied {
-                if is_careful {
+                if one_at_a_time {
                     refused = Some(format!("{}: {why}", named(&batch)));
                     // Treat the refused batch as written until the next comparison, so that the
                     // other batches get written.
                     self.change(|table, _| table.confirm(&batch.marks));
                 }
-                is_careful = true;
+                one_at_a_time = true;
                 continue;
             }
             log(&batch.marks);
@@ -256,9 +259,9 @@ impl Services {
 
 /// Marks the synchronisation as idle when dropped, so that no caller waits for a task that has
 /// ended.
-struct IdleAfter<'a>(&'a Services);
+struct IdleOnDrop<'a>(&'a Services);
 
-impl Drop for IdleAfter<'_> {
+impl Drop for IdleOnDrop<'_> {
     fn drop(&mut self) {
         self.0.0.progress.send_replace(Progress::IDLE);
     }
@@ -267,7 +270,9 @@ impl Drop for IdleAfter<'_> {
 /// Schedules the next full comparison. The interval grows with the cluster size, to limit the load
 /// on the servers.
 fn next_comparison(agents: usize) -> Instant {
-    let doublings = (agents / SMALL).checked_ilog2().map_or(0, |log| log + 1);
+    let doublings = (agents / SCALE_THRESHOLD)
+        .checked_ilog2()
+        .map_or(0, |log| log + 1);
     let every = COMPARE_EVERY * doublings.max(1);
     Instant::now() + every + every.mul_f64(rand::rng().random())
 }

@@ -43,7 +43,7 @@ pub enum Origin {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) now: Instant,
-    pub(super) draw: f64,
+    pub(super) jitter: f64,
 }
 
 /// A row's current version, and the version last written to the catalogue.
@@ -99,7 +99,7 @@ pub(super) struct Table {
     pub(super) gone_checks: BTreeMap<String, String>,
     /// When to wake up for the next timed action, such as a TTL expiry. It may be earlier than
     /// needed.
-    pub(super) alarm: Option<Instant>,
+    pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) plan: u64,
     last: u64,
@@ -118,7 +118,7 @@ impl Table {
             checks: BTreeMap::new(),
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
-            alarm: None,
+            next_deadline: None,
             plan: 0,
             last: 1,
         }
@@ -241,11 +241,11 @@ impl Table {
 
     /// Stores a check's result. Returns whether the catalogue must be updated immediately.
     pub(super) fn update(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
-        let is_news = self.set_state(id, status, output, at);
-        if is_news {
+        let needs_sync = self.set_state(id, status, output, at);
+        if needs_sync {
             self.refresh_aliases(at);
         }
-        is_news
+        needs_sync
     }
 
     /// Like [`Self::update`], but doesn't refresh alias checks.
@@ -268,27 +268,30 @@ impl Table {
         }
         // The first output is written immediately, since it explains the state of a new check.
         let is_first = row.check.output.is_empty();
-        let is_news = is_other || is_first || rules.output_defer.is_zero();
+        let needs_sync = is_other || is_first || rules.output_defer.is_zero();
         let check = Arc::make_mut(&mut row.check);
         check.status = status;
         output.clone_into(&mut check.output);
-        if is_news {
+        if needs_sync {
             row.stamp.changed = number;
             row.output_due = None;
         } else if row.output_due.is_none() {
             let defer = rules.output_defer;
-            row.output_due = Some(at.now + defer / 2 + defer.mul_f64(at.draw));
+            row.output_due = Some(at.now + defer / 2 + defer.mul_f64(at.jitter));
         }
         let due = row.output_due;
         self.wake_at(reaped);
         self.wake_at(due);
-        is_news
+        needs_sync
     }
 
     /// Schedules a wake-up for `at`, unless an earlier one is already scheduled.
     pub(super) fn wake_at(&mut self, at: Option<Instant>) {
         if let Some(at) = at {
-            self.alarm = Some(self.alarm.map_or(at, |alarm| alarm.min(at)));
+            self.next_deadline = Some(
+                self.next_deadline
+                    .map_or(at, |next_deadline| next_deadline.min(at)),
+            );
         }
     }
 

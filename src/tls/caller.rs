@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use super::material::unfit;
+use super::material::identity_error;
 use super::{TlsError, files};
 
 /// TLS client settings: how to verify the server, and which client certificate to present.
@@ -52,7 +52,9 @@ impl Caller {
                 let chain = files::certificates("cert_file", cert)?;
                 builder
                     .with_client_auth_cert(chain, files::key(key)?)
-                    .map_err(|error| unfit(&error, self.cert_file.as_ref(), self.key_file.as_ref()))
+                    .map_err(|error| {
+                        identity_error(&error, self.cert_file.as_ref(), self.key_file.as_ref())
+                    })
             }
             (None, None) => Ok(builder.with_no_client_auth()),
             _one_of_two => Err(TlsError::Missing(

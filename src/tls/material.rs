@@ -20,7 +20,7 @@ const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS1
 const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
 
 /// Certificate chain and key.
-type Own = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 /// The TLS configuration for new connections.
 #[derive(Default)]
@@ -34,7 +34,7 @@ pub(super) struct Material {
     /// The name that a server's certificate must be valid for.
     pub(super) server_name: Option<ServerName<'static>>,
     /// Whether a connecting peer must present a certificate for `server_name` to act as a server.
-    pub(super) asks_callers_for_name: bool,
+    pub(super) verifies_peer_name: bool,
 }
 
 impl Material {
@@ -71,7 +71,7 @@ impl Material {
             is_strict: settings.verify_incoming,
             client: client.map(Arc::new),
             server_name: server_name.ok(),
-            asks_callers_for_name: settings.verify_incoming && settings.verify_server_hostname,
+            verifies_peer_name: settings.verify_incoming && settings.verify_server_hostname,
         })
     }
 }
@@ -94,10 +94,10 @@ impl Loader<'_> {
         self.roots.clone().ok_or(TlsError::Missing(missing))
     }
 
-    fn server(&self, (chain, key): Own) -> Result<ServerConfig, TlsError> {
+    fn server(&self, (chain, key): Identity) -> Result<ServerConfig, TlsError> {
         let builder = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(self.versions())
-            .map_err(|error| self.unfit(&error))?;
+            .map_err(|error| self.identity_error(&error))?;
         let builder = if self.settings.verify_incoming {
             let roots = self.roots("verify_incoming needs ca_file")?;
             let provider = Arc::clone(&self.provider);
@@ -105,24 +105,24 @@ impl Loader<'_> {
                 // Do not reveal the list of trusted CAs to unauthenticated peers.
                 .clear_root_hint_subjects()
                 .build()
-                .map_err(|error| self.unfit_roots(&error.to_string()))?;
+                .map_err(|error| self.roots_error(&error.to_string()))?;
             builder.with_client_cert_verifier(verifier)
         } else {
             builder.with_no_client_auth()
         };
         let mut config = builder
             .with_single_cert(chain, key)
-            .map_err(|error| self.unfit(&error))?;
+            .map_err(|error| self.identity_error(&error))?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(config)
     }
 
-    fn client(&self, own: Option<Own>) -> Result<ClientConfig, TlsError> {
+    fn client(&self, own: Option<Identity>) -> Result<ClientConfig, TlsError> {
         let roots = self.roots("verify_outgoing needs ca_file")?;
         let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(self.versions())
-            .map_err(|error| self.unfit(&error))?;
+            .map_err(|error| self.identity_error(&error))?;
         let builder = if self.settings.verify_server_hostname {
             builder.with_root_certificates(roots)
         } else {
@@ -135,20 +135,20 @@ impl Loader<'_> {
             Some((chain, key)) => builder.with_client_auth_cert(chain, key),
             None => Ok(builder.with_no_client_auth()),
         };
-        let mut config = config.map_err(|error| self.unfit(&error))?;
+        let mut config = config.map_err(|error| self.identity_error(&error))?;
         config.resumption = Resumption::disabled();
         Ok(config)
     }
 
-    fn unfit(&self, error: &Error) -> TlsError {
-        unfit(
+    fn identity_error(&self, error: &Error) -> TlsError {
+        identity_error(
             error,
             self.settings.cert_file.as_ref(),
             self.settings.key_file.as_ref(),
         )
     }
 
-    fn unfit_roots(&self, why: &str) -> TlsError {
+    fn roots_error(&self, why: &str) -> TlsError {
         let path = self
             .settings
             .ca_file
@@ -159,7 +159,11 @@ impl Loader<'_> {
 }
 
 /// Converts a rustls error about a certificate or key to an error that names the file at fault.
-pub(super) fn unfit(error: &Error, cert: Option<&PathBuf>, key: Option<&PathBuf>) -> TlsError {
+pub(super) fn identity_error(
+    error: &Error,
+    cert: Option<&PathBuf>,
+    key: Option<&PathBuf>,
+) -> TlsError {
     let [cert, key] = [cert, key].map(|path| path.cloned().unwrap_or_default());
     match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => content(

@@ -71,7 +71,7 @@ impl Tls {
         let encrypted = begun.into_stream(Arc::clone(config)).into_fallible();
         match encrypted.await {
             Ok(encrypted) => Ok(Accepted {
-                may_be_server: material.lets_speak_as_server(&encrypted),
+                may_be_server: material.may_act_as_server(&encrypted),
                 stream: Box::new(encrypted),
             }),
             Err((error, mut stream)) => {
@@ -91,13 +91,13 @@ impl Tls {
 
     /// Whether a peer that connects in plaintext may act as a server.
     pub fn lets_plain_be_server(&self) -> bool {
-        !self.material.load().asks_callers_for_name
+        !self.material.load().verifies_peer_name
     }
 }
 
 impl Material {
-    fn lets_speak_as_server(&self, stream: &TlsStream<Stream>) -> bool {
-        if !self.asks_callers_for_name {
+    fn may_act_as_server(&self, stream: &TlsStream<Stream>) -> bool {
+        if !self.verifies_peer_name {
             return true;
         }
         let (_, session) = stream.get_ref();

@@ -81,7 +81,10 @@ impl FromStr for Address {
             text: text.to_owned(),
             why,
         };
-        if let Some((_, why)) = SLIPS.iter().find(|(mark, _)| text.contains(*mark)) {
+        if let Some((_, why)) = COMMON_MISTAKES
+            .iter()
+            .find(|(mark, _)| text.contains(*mark))
+        {
             return Err(fail(why));
         }
         if text.contains("://") {
@@ -110,7 +113,7 @@ impl FromStr for Address {
 }
 
 /// Characters that are invalid in an address, each with a hint about the likely mistake.
-const SLIPS: [(char, &str); 4] = [
+const COMMON_MISTAKES: [(char, &str); 4] = [
     (',', "has a comma; write one address per entry"),
     (' ', "has a space; write one address per entry"),
     (
@@ -128,10 +131,10 @@ fn is_range(network: &str, bits: &str) -> bool {
 }
 
 /// The host, and the unparsed port if there is one.
-type Place<'a> = (&'a str, Option<&'a str>);
+type HostPort<'a> = (&'a str, Option<&'a str>);
 
 /// Splits `host:port`, `[v6]:port`, `[v6]` or a bare IPv6 address into host and port.
-fn split_port(place: &str) -> Result<Place<'_>, &'static str> {
+fn split_port(place: &str) -> Result<HostPort<'_>, &'static str> {
     if let Some(rest) = place.strip_prefix('[') {
         let (host, after) = rest.split_once(']').ok_or("no closing bracket")?;
         if host.parse::<Ipv6Addr>().is_err() {

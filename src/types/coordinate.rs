@@ -45,10 +45,10 @@ impl Coordinate {
     /// this coordinate to `other`.
     pub(crate) fn shift(&self, other: &Self) -> f64 {
         let offset = |it: &Self| it.height.0 + it.adjustment.0;
-        self.apart(other) + (offset(self) - offset(other)).abs()
+        self.euclidean_distance(other) + (offset(self) - offset(other)).abs()
     }
 
-    fn apart(&self, other: &Self) -> f64 {
+    fn euclidean_distance(&self, other: &Self) -> f64 {
         let differences = self.vec.iter().zip(&other.vec).map(|(a, b)| a.0 - b.0);
         differences.map(|it| it * it).sum::<f64>().sqrt()
     }
@@ -59,7 +59,7 @@ impl Coordinate {
         if self.vec.len() != other.vec.len() {
             return None;
         }
-        let plain = self.apart(other) + self.height.0 + other.height.0;
+        let plain = self.euclidean_distance(other) + self.height.0 + other.height.0;
         let adjusted = plain + self.adjustment.0 + other.adjustment.0;
         let seconds = if adjusted > 0.0 { adjusted } else { plain };
         Duration::try_from_secs_f64(seconds).ok()

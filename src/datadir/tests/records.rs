@@ -158,11 +158,11 @@ proptest! {
 #[test]
 fn a_removed_record_is_gone_and_removing_it_again_is_fine() {
     let dir = tempfile::tempdir().unwrap();
-    for place in [DataDir::open(dir.path()).unwrap(), DataDir::memory()] {
-        place.store("note", &7_u8).unwrap();
-        place.remove("note").unwrap();
-        place.remove("note").unwrap();
-        assert_eq!(place.load::<u8>("note").unwrap(), None);
+    for backend in [DataDir::open(dir.path()).unwrap(), DataDir::memory()] {
+        backend.store("note", &7_u8).unwrap();
+        backend.remove("note").unwrap();
+        backend.remove("note").unwrap();
+        assert_eq!(backend.load::<u8>("note").unwrap(), None);
     }
 }
 

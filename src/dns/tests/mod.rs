@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use hickory_proto::op::{Message, Query as Asked, ResponseCode};
+use hickory_proto::op::{Message, Query as Target, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
 
 use super::responder::Responder;
@@ -153,7 +153,7 @@ impl Catalog for Fake {
 /// An encoded question.
 fn question(name: &str, kind: RecordType) -> Vec<u8> {
     let mut message = Message::query();
-    message.add_query(Asked::query(Name::from_ascii(name).unwrap(), kind));
+    message.add_query(Target::query(Name::from_ascii(name).unwrap(), kind));
     message.to_vec().unwrap()
 }
 

@@ -11,24 +11,24 @@ use tokio::time::timeout;
 
 /// Timeouts for detecting a hung agent.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Patience {
+pub(super) struct Liveness {
     /// How long to wait for the response before each liveness probe.
-    pub(super) before_asking: Duration,
+    pub(super) probe_interval: Duration,
     /// How long the agent may take to respond to a probe.
-    pub(super) to_say_it_lives: Duration,
+    pub(super) probe_timeout: Duration,
 }
 
-impl Patience {
+impl Liveness {
     /// The default timeouts. An agent without a leader holds requests for 7 s, so it is rarely
     /// probed more than once. An agent that needs over 4 s for a trivial request is unusable.
-    pub(super) const USUAL: Self = Self {
-        before_asking: Duration::from_secs(8),
-        to_say_it_lives: Duration::from_secs(4),
+    pub(super) const DEFAULT: Self = Self {
+        probe_interval: Duration::from_secs(8),
+        probe_timeout: Duration::from_secs(4),
     };
 
     /// The total time until an unresponsive agent is considered hung.
-    pub(super) const fn whole(self) -> Duration {
-        self.before_asking.saturating_add(self.to_say_it_lives)
+    pub(super) const fn total(self) -> Duration {
+        self.probe_interval.saturating_add(self.probe_timeout)
     }
 
     /// Waits for `work`, or returns `None` if the agent is hung. `probe` sends a liveness probe,
@@ -36,17 +36,17 @@ impl Patience {
     pub(super) async fn with<T>(
         self,
         work: impl Future<Output = T>,
-        lives: impl AsyncFn(),
+        probe: impl AsyncFn(),
     ) -> Option<T> {
         tokio::pin!(work);
         loop {
-            if let Ok(done) = timeout(self.before_asking, &mut work).await {
+            if let Ok(done) = timeout(self.probe_interval, &mut work).await {
                 return Some(done);
             }
             tokio::select! {
                 biased;
                 done = &mut work => return Some(done),
-                asked = timeout(self.to_say_it_lives, lives()) => {
+                asked = timeout(self.probe_timeout, probe()) => {
                     asked.ok()?;
                 }
             }

@@ -20,10 +20,10 @@ use serde::de::DeserializeOwned;
 
 use cause::innermost;
 pub use cause::{AccessError, ClientError};
-use liveness::Patience;
+use liveness::Liveness;
 pub use plain::plain_http;
 pub(super) use url::encode_path;
-use url::{Place, host_and_port, is_loopback, place};
+use url::{Target, host_and_port, is_loopback, parse_address};
 
 use crate::tls;
 
@@ -31,15 +31,15 @@ use crate::tls;
 const ADDRESS_DEFAULT: &str = "127.0.0.1:8500";
 
 /// Maximum response size in bytes. Large enough to list every key of a reasonably sized KV store.
-const ANSWER_BYTES_MAX: usize = 256 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Connect timeout. The agent is usually local, and this allows for two lost packets (retransmitted
 /// after 1 and 3 s). It is shorter than the hang detection timeout, so [`ClientError::Silent`] is
 /// reported only if the agent accepted the connection.
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Request timeout for a responsive agent. The slowest request, a graceful leave, takes up to 30 s.
-const ANSWER_WITHIN: Duration = Duration::from_mins(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A token that is sent with each request. It is redacted in `Debug` output.
 #[derive(Clone)]
@@ -82,7 +82,7 @@ pub struct Client {
     socket: Option<Arc<Path>>,
     token: Option<Token>,
     login: Option<Token>,
-    patience: Patience,
+    liveness: Liveness,
 }
 
 /// A response with status 200.
@@ -166,7 +166,7 @@ impl Client {
     /// be used.
     pub fn with(access: Access) -> Result<Self, AccessError> {
         let address = access.address.as_deref().unwrap_or(ADDRESS_DEFAULT);
-        let Place { base, socket } = place(address, access.wants_tls)?;
+        let Target { base, socket } = parse_address(address, access.wants_tls)?;
         let failed = |why| ClientError::Sent {
             verb: "Get",
             url: base.to_string(),
@@ -180,8 +180,8 @@ impl Client {
         };
         let builder = reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
-            .connect_timeout(CONNECT_WITHIN)
-            .timeout(ANSWER_WITHIN)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
         // As in Go's client, connections within the machine never use a proxy.
         let builder = if is_loopback(&base) {
@@ -201,7 +201,7 @@ impl Client {
             socket: socket.map(Arc::from),
             token: access.token,
             login: access.login,
-            patience: Patience::USUAL,
+            liveness: Liveness::DEFAULT,
         })
     }
 
@@ -343,7 +343,7 @@ impl Client {
         body: Bytes,
     ) -> Result<(StatusCode, Got), ClientError> {
         let (verb, asked) = (verb(&method), url.to_string());
-        let answer = self.begin(method, url, body, ANSWER_WITHIN).await?;
+        let answer = self.begin(method, url, body, REQUEST_TIMEOUT).await?;
         let status = answer.status();
         let index = answer.headers().get("x-consul-index");
         let index = index.and_then(|value| value.to_str().ok()?.parse().ok());
@@ -384,13 +384,13 @@ impl Client {
         }
         let socket = self.socket.as_deref();
         let begun = self
-            .patience
-            .with(request.send(), async || self.touch().await);
+            .liveness
+            .with(request.send(), async || self.ping().await);
         let begun = begun.await.ok_or_else(|| ClientError::Silent {
             verb,
             url: asked.clone(),
             addr: host_and_port(&url),
-            seconds: self.patience.whole().as_secs(),
+            seconds: self.liveness.total().as_secs(),
         })?;
         begun.map_err(|error| ClientError::Sent {
             verb,
@@ -401,7 +401,7 @@ impl Client {
 
     /// Probes liveness with a request that an agent can always serve immediately. Returns on any
     /// response or connection error.
-    async fn touch(&self) {
+    async fn ping(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
     }
 }
@@ -424,8 +424,8 @@ async fn read(mut answer: Response) -> Result<Bytes, String> {
         .await
         .map_err(|error| innermost(&error, None))?
     {
-        if body.len() + chunk.len() > ANSWER_BYTES_MAX {
-            return Err(format!("answer is longer than {ANSWER_BYTES_MAX} bytes"));
+        if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+            return Err(format!("answer is longer than {RESPONSE_BYTES_MAX} bytes"));
         }
         body.extend_from_slice(&chunk);
     }
@@ -435,14 +435,14 @@ async fn read(mut answer: Response) -> Result<Bytes, String> {
 #[cfg(test)]
 impl Client {
     /// Overrides the hang detection timeouts.
-    pub(super) const fn with_patience(
+    pub(super) const fn with_liveness(
         mut self,
-        before_asking: Duration,
-        to_say_it_lives: Duration,
+        probe_interval: Duration,
+        probe_timeout: Duration,
     ) -> Self {
-        self.patience = Patience {
-            before_asking,
-            to_say_it_lives,
+        self.liveness = Liveness {
+            probe_interval,
+            probe_timeout,
         };
         self
     }

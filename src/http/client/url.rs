@@ -9,7 +9,7 @@ use super::ClientError;
 
 /// The address of an agent's API.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Target {
     /// The base URL.
     pub(super) base: Url,
     /// The agent's Unix socket, if one is used.
@@ -18,14 +18,14 @@ pub(super) struct Place {
 
 /// Parses a user-supplied agent address. If `wants_tls` is set, TLS is used even if the address
 /// begins with `http://`.
-pub(super) fn place(address: &str, wants_tls: bool) -> Result<Place, ClientError> {
+pub(super) fn parse_address(address: &str, wants_tls: bool) -> Result<Target, ClientError> {
     let scheme = if wants_tls { "https" } else { "http" };
     let (text, socket) = match address.split_once("://") {
         None => (format!("{scheme}://{address}"), None),
         Some(("http", rest)) => (format!("{scheme}://{rest}"), None),
         Some(("https", rest)) => (format!("https://{rest}"), None),
         Some(("unix", path)) => (format!("{scheme}://localhost"), Some(PathBuf::from(path))),
-        Some(_) => return Err(wrong(address, WAYS)),
+        Some(_) => return Err(wrong(address, ADDRESS_HINT)),
     };
     if socket.as_ref().is_some_and(|path| !path.is_absolute()) {
         return Err(wrong(
@@ -33,14 +33,14 @@ pub(super) fn place(address: &str, wants_tls: bool) -> Result<Place, ClientError
             "write the whole path, as in unix:///run/consul.sock",
         ));
     }
-    let url = Url::parse(&text).map_err(|_not_a_url| wrong(address, WAYS))?;
+    let url = Url::parse(&text).map_err(|_not_a_url| wrong(address, ADDRESS_HINT))?;
     if url.query().is_some() || url.fragment().is_some() || !url.username().is_empty() {
         return Err(wrong(address, "write host:port and nothing more"));
     }
-    Ok(Place { base: url, socket })
+    Ok(Target { base: url, socket })
 }
 
-const WAYS: &str = "write host:port, http://host:port, https://host:port or unix:///path";
+const ADDRESS_HINT: &str = "write host:port, http://host:port, https://host:port or unix:///path";
 
 fn wrong(address: &str, why: &'static str) -> ClientError {
     ClientError::Address {
@@ -101,7 +101,7 @@ mod tests {
             ("10.0.0.5:8500", false),
             ("localhost.example.org", false),
         ] {
-            let url = place(address, false).unwrap().base;
+            let url = parse_address(address, false).unwrap().base;
             assert_eq!(is_loopback(&url), wanted, "{address}");
         }
     }
@@ -115,12 +115,12 @@ mod tests {
             ("https://a:1", false, "https://a:1/"),
             ("unix:///run/api.sock", false, "http://localhost/"),
         ] {
-            let place = place(address, wants_tls).unwrap();
-            assert_eq!(place.base.as_str(), wanted);
-            assert_eq!(place.socket.is_some(), address.starts_with("unix"));
+            let target = parse_address(address, wants_tls).unwrap();
+            assert_eq!(target.base.as_str(), wanted);
+            assert_eq!(target.socket.is_some(), address.starts_with("unix"));
         }
         for address in ["unix://run/api.sock", "tcp://a:1", "a:1?b"] {
-            assert!(place(address, false).is_err(), "{address}");
+            assert!(parse_address(address, false).is_err(), "{address}");
         }
     }
 }

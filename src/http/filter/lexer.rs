@@ -3,7 +3,7 @@
 use super::FilterError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Word {
+pub(super) enum Token {
     Open,
     Close,
     OpenIndex,
@@ -16,10 +16,10 @@ pub(super) enum Word {
     Bare(String),
 }
 
-impl Word {
+impl Token {
     /// Describes a token, or the end of the input, for error messages.
-    pub(super) fn shown(word: Option<&Self>) -> String {
-        match word {
+    pub(super) fn shown(token: Option<&Self>) -> String {
+        match token {
             None => "the end".to_owned(),
             Some(Self::Open) => "`(`".to_owned(),
             Some(Self::Close) => "`)`".to_owned(),
@@ -33,44 +33,44 @@ impl Word {
     }
 }
 
-pub(super) fn words(text: &str) -> Result<Vec<Word>, FilterError> {
-    let mut words = Vec::new();
+pub(super) fn tokenize(text: &str) -> Result<Vec<Token>, FilterError> {
+    let mut tokens = Vec::new();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next() {
-        let (word, after) = match first {
+        let (token, after) = match first {
             '"' => quoted(rest)?,
             '`' => raw(rest)?,
             _ => symbol(rest).map_or_else(|| bare(rest), Ok)?,
         };
-        words.push(word);
+        tokens.push(token);
         rest = after.trim_start();
     }
-    Ok(words)
+    Ok(tokens)
 }
 
-fn symbol(rest: &str) -> Option<(Word, &str)> {
+fn symbol(rest: &str) -> Option<(Token, &str)> {
     let symbols = [
-        ("(", Word::Open),
-        (")", Word::Close),
-        ("[", Word::OpenIndex),
-        ("]", Word::CloseIndex),
-        ("==", Word::Equal),
-        ("!=", Word::NotEqual),
+        ("(", Token::Open),
+        (")", Token::Close),
+        ("[", Token::OpenIndex),
+        ("]", Token::CloseIndex),
+        ("==", Token::Equal),
+        ("!=", Token::NotEqual),
     ];
     symbols
         .into_iter()
-        .find_map(|(text, word)| Some((word, rest.strip_prefix(text)?)))
+        .find_map(|(text, token)| Some((token, rest.strip_prefix(text)?)))
 }
 
 /// Reads a double-quoted string. A backslash escapes the next character.
-fn quoted(rest: &str) -> Result<(Word, &str), FilterError> {
+fn quoted(rest: &str) -> Result<(Token, &str), FilterError> {
     let mut text = String::new();
     let mut chars = rest.char_indices().skip(1);
     while let Some((at, c)) = chars.next() {
         match c {
             '"' => {
                 let after = rest.get(at + 1..).unwrap_or_default();
-                return Ok((Word::Quoted(text), after));
+                return Ok((Token::Quoted(text), after));
             }
             '\\' => {
                 let (_, escaped) = chars.next().ok_or(FilterError::Open)?;
@@ -87,13 +87,13 @@ fn quoted(rest: &str) -> Result<(Word, &str), FilterError> {
     Err(FilterError::Open)
 }
 
-fn raw(rest: &str) -> Result<(Word, &str), FilterError> {
+fn raw(rest: &str) -> Result<(Token, &str), FilterError> {
     let inner = rest.get(1..).unwrap_or_default();
     let (text, after) = inner.split_once('`').ok_or(FilterError::Open)?;
-    Ok((Word::Quoted(text.to_owned()), after))
+    Ok((Token::Quoted(text.to_owned()), after))
 }
 
-fn bare(rest: &str) -> Result<(Word, &str), FilterError> {
+fn bare(rest: &str) -> Result<(Token, &str), FilterError> {
     let is_end = |c: char| c.is_whitespace() || "()[]=!\"`".contains(c);
     let (text, after) = match rest.find(is_end) {
         Some(at) => rest.split_at_checked(at).unwrap_or((rest, "")),
@@ -106,5 +106,5 @@ fn bare(rest: &str) -> Result<(Word, &str), FilterError> {
             found: format!("`{found}`"),
         });
     }
-    Ok((Word::Bare(text.to_owned()), after))
+    Ok((Token::Bare(text.to_owned()), after))
 }

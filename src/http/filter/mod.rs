@@ -127,7 +127,7 @@ impl Filter {
         if text.len() > BYTES_MAX {
             return Err(FilterError::Long(text.len()));
         }
-        parse::parse(lexer::words(text)?).map(Self)
+        parse::parse(lexer::tokenize(text)?).map(Self)
     }
 
     /// Whether an object matches.

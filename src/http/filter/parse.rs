@@ -5,31 +5,31 @@ use std::vec::IntoIter;
 
 use regex_lite::{Regex, RegexBuilder};
 
-use super::lexer::Word;
+use super::lexer::Token;
 use super::{
     DEPTH_MAX, Expression, FilterError, GROUPS_MAX, Match, PATTERNS_BYTES, PATTERNS_MAX, Test,
 };
 
 /// Parses the tokens as one expression, and rejects trailing tokens.
-pub(super) fn parse(words: Vec<Word>) -> Result<Expression, FilterError> {
-    let patterns = words.iter().filter(|word| is_keyword(word, "matches"));
+pub(super) fn parse(tokens: Vec<Token>) -> Result<Expression, FilterError> {
+    let patterns = tokens.iter().filter(|token| is_keyword(token, "matches"));
     let patterns = patterns.count();
     if patterns > PATTERNS_MAX {
         return Err(FilterError::Patterns(patterns));
     }
     let mut parser = Parser {
-        words: words.into_iter().peekable(),
+        tokens: tokens.into_iter().peekable(),
         pattern_bytes_max: PATTERNS_BYTES.checked_div(patterns).unwrap_or_default(),
     };
     let expression = parser.any(0)?;
-    match parser.words.next() {
+    match parser.tokens.next() {
         None => Ok(expression),
-        Some(word) => Err(unexpected("`and`, `or` or the end", Some(&word))),
+        Some(token) => Err(unexpected("`and`, `or` or the end", Some(&token))),
     }
 }
 
 struct Parser {
-    words: Peekable<IntoIter<Word>>,
+    tokens: Peekable<IntoIter<Token>>,
     /// Maximum size of each compiled regular expression, in bytes.
     pattern_bytes_max: usize,
 }
@@ -58,25 +58,25 @@ impl Parser {
         if self.take_keyword("not") {
             return Ok(Expression::Not(Box::new(self.one(depth + 1)?)));
         }
-        if self.words.next_if_eq(&Word::Open).is_none() {
+        if self.tokens.next_if_eq(&Token::Open).is_none() {
             return self.matching().map(Expression::Match);
         }
         let inner = self.any(depth + 1)?;
-        self.expect(&Word::Close, "`)`")?;
+        self.expect(&Token::Close, "`)`")?;
         Ok(inner)
     }
 
     /// Parses one comparison, such as `Name == web` or `primary in Tags`.
     fn matching(&mut self) -> Result<Match, FilterError> {
-        let first = self.words.next();
+        let first = self.tokens.next();
         let selector = match &first {
-            Some(Word::Bare(_) | Word::Quoted(_)) => self.selector(first.clone())?,
+            Some(Token::Bare(_) | Token::Quoted(_)) => self.selector(first.clone())?,
             other => return Err(unexpected("a selector", other.as_ref())),
         };
-        if self.words.next_if_eq(&Word::Equal).is_some() {
+        if self.tokens.next_if_eq(&Token::Equal).is_some() {
             return self.valued(selector, Test::Equals, false);
         }
-        if self.words.next_if_eq(&Word::NotEqual).is_some() {
+        if self.tokens.next_if_eq(&Token::NotEqual).is_some() {
             return self.valued(selector, Test::Equals, true);
         }
         if self.take_keyword("is") {
@@ -101,7 +101,7 @@ impl Parser {
             });
         }
         self.expect_keyword("in")?;
-        let field = self.words.next();
+        let field = self.tokens.next();
         let test = Test::Contains(text_of(first)?);
         Ok(Match {
             selector: self.selector(field)?,
@@ -124,23 +124,23 @@ impl Parser {
     }
 
     /// Parses a selector, such as `a.b[0]`, whose first token has already been consumed.
-    fn selector(&mut self, first: Option<Word>) -> Result<Vec<String>, FilterError> {
+    fn selector(&mut self, first: Option<Token>) -> Result<Vec<String>, FilterError> {
         let text = text_of(first)?;
         let mut names: Vec<String> = text.split('.').map(str::to_owned).collect();
-        while self.words.next_if_eq(&Word::OpenIndex).is_some() {
+        while self.tokens.next_if_eq(&Token::OpenIndex).is_some() {
             names.push(self.value()?);
-            self.expect(&Word::CloseIndex, "`]`")?;
+            self.expect(&Token::CloseIndex, "`]`")?;
         }
         Ok(names)
     }
 
     fn value(&mut self) -> Result<String, FilterError> {
-        text_of(self.words.next())
+        text_of(self.tokens.next())
     }
 
     fn take_keyword(&mut self, keyword: &str) -> bool {
-        self.words
-            .next_if(|word| is_keyword(word, keyword))
+        self.tokens
+            .next_if(|token| is_keyword(token, keyword))
             .is_some()
     }
 
@@ -171,31 +171,31 @@ impl Parser {
             "empty" => "`empty` or `not empty`",
             _ => "an operator: `==`, `!=`, `in`, `contains`, `is empty`, `matches`, or with `not`",
         };
-        Err(unexpected(expected, self.words.peek()))
+        Err(unexpected(expected, self.tokens.peek()))
     }
 
-    fn expect(&mut self, word: &Word, expected: &'static str) -> Result<(), FilterError> {
-        match self.words.next() {
-            Some(found) if found == *word => Ok(()),
+    fn expect(&mut self, token: &Token, expected: &'static str) -> Result<(), FilterError> {
+        match self.tokens.next() {
+            Some(found) if found == *token => Ok(()),
             other => Err(unexpected(expected, other.as_ref())),
         }
     }
 }
 
-fn text_of(word: Option<Word>) -> Result<String, FilterError> {
-    match word {
-        Some(Word::Quoted(text) | Word::Bare(text)) => Ok(text),
+fn text_of(token: Option<Token>) -> Result<String, FilterError> {
+    match token {
+        Some(Token::Quoted(text) | Token::Bare(text)) => Ok(text),
         other => Err(unexpected("a value", other.as_ref())),
     }
 }
 
-fn is_keyword(word: &Word, keyword: &str) -> bool {
-    matches!(word, Word::Bare(text) if text == keyword)
+fn is_keyword(token: &Token, keyword: &str) -> bool {
+    matches!(token, Token::Bare(text) if text == keyword)
 }
 
-fn unexpected(expected: &'static str, found: Option<&Word>) -> FilterError {
+fn unexpected(expected: &'static str, found: Option<&Token>) -> FilterError {
     FilterError::Unexpected {
         expected,
-        found: Word::shown(found),
+        found: Token::shown(found),
     }
 }

@@ -74,7 +74,7 @@ fn or_binds_less_than_and_and_both_less_than_not() {
 fn what_is_no_expression_says_where_it_is_wrong() {
     let deep = format!("{}Status == 4{}", "(".repeat(40), ")".repeat(40));
     let long = format!("Name == {}", "x".repeat(BYTES_MAX));
-    for (text, words) in [
+    for (text, tokens) in [
         ("", "expected a selector, found the end"),
         ("Name", "expected an operator"),
         ("Name ==", "expected a value, found the end"),
@@ -106,7 +106,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
         (&long, "at most 8192 bytes"),
     ] {
         let error = takes(text).unwrap_err().to_string();
-        assert!(error.contains(words), "{text}: {error}");
+        assert!(error.contains(tokens), "{text}: {error}");
         assert_eq!(error.lines().count(), 1, "{text}");
     }
 }
@@ -131,8 +131,8 @@ fn what_regular_expressions_are_compiled_to_is_bounded_for_all_of_them_together(
         let seen = times(count, pattern).map_err(|error| error.to_string());
         match expected {
             Ok(taken) => assert_eq!(seen, Ok(taken), "{count} times {pattern}"),
-            Err(words) => assert!(
-                seen.as_ref().is_err_and(|error| error.contains(words)),
+            Err(tokens) => assert!(
+                seen.as_ref().is_err_and(|error| error.contains(tokens)),
                 "{count} times {pattern}: {seen:?}"
             ),
         }

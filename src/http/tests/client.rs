@@ -116,7 +116,7 @@ async fn an_agent_that_lives_may_take_its_time() {
         .route("/v1/agent/leave", axum::routing::put(held))
         .fallback(lives);
     let _serving = tokio::spawn(async move { axum::serve(listener, app).await });
-    let client = client(addr).with_patience(Duration::from_millis(1), PATIENCE);
+    let client = client(addr).with_liveness(Duration::from_millis(1), PATIENCE);
     let left = client.put("/v1/agent/leave", "", &[], Bytes::new()).await;
     assert_eq!(left.unwrap().text(), "done");
 }

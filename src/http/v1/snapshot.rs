@@ -55,12 +55,12 @@ async fn save(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
 async fn restore(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
     // An archive is held in memory, so only one restore runs at a time.
     let turn = Arc::clone(&behind.restoring).lock_owned().await;
-    let packed = receive(ask.into_body()).await?;
+    let compressed = receive(ask.into_body()).await?;
     // Restore in a separate task, so that a client that disconnects leaves no partial upload on the
     // servers.
     let restoring = tokio::spawn(async move {
         let _turn = turn;
-        let archive = verify(packed).await;
+        let archive = verify(compressed).await;
         let archive = archive
             .map_err(|error| Refusal::failed(format!("failed to read snapshot file: {error}")))?;
         replicate(&behind, archive.export.into()).await?;
@@ -72,24 +72,24 @@ async fn restore(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
 }
 
 async fn receive(body: Body) -> Result<Vec<u8>, Refusal> {
-    let (mut chunks, mut packed) = (body.into_data_stream(), Vec::new());
+    let (mut chunks, mut compressed) = (body.into_data_stream(), Vec::new());
     let stalled = |_elapsed| Refusal::slow();
     while let Some(chunk) = timeout(STALL_MAX, chunks.next()).await.map_err(stalled)? {
         let chunk =
             chunk.map_err(|error| Refusal::bad(format!("Request body ends early: {error}")))?;
-        if packed.len() + chunk.len() > ARCHIVE_BYTES_MAX {
+        if compressed.len() + chunk.len() > ARCHIVE_BYTES_MAX {
             let text = format!("Snapshot too large, max size: {ARCHIVE_BYTES_MAX} bytes");
             return Err(Refusal::too_many(text));
         }
-        packed.extend_from_slice(&chunk);
+        compressed.extend_from_slice(&chunk);
     }
-    Ok(packed)
+    Ok(compressed)
 }
 
 /// Unpacks and validates the whole archive, so that a corrupt snapshot never reaches the raft log.
-async fn verify(packed: Vec<u8>) -> io::Result<Archive> {
+async fn verify(compressed: Vec<u8>) -> io::Result<Archive> {
     let reading = tokio::task::spawn_blocking(move || {
-        let archive = Archive::unpack(io::Cursor::new(packed))?;
+        let archive = Archive::unpack(io::Cursor::new(compressed))?;
         archive.state().map(|_valid| archive)
     });
     reading.await?

@@ -14,7 +14,7 @@ use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
 /// How often a blocking request polls the report. Polling is needed because a hung main loop sends
 /// no change notification. The interval equals the time after which the loop is considered hung.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,
 /// blocks for up to `?wait` until the report changes.
@@ -30,7 +30,7 @@ pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Resul
                 return Ok(Reply::json(&ask.params, &shape)?.with_content_hash(&hash));
             }
             let _changed_or_not = behind
-                .unless_stopping(timeout(left.min(LOOK_EVERY), changed))
+                .unless_stopping(timeout(left.min(POLL_INTERVAL), changed))
                 .await?;
         }
     }

@@ -9,7 +9,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::output::Tail;
-use super::script::{Group, finish};
+use super::script::{ProcessGroup, finish};
 use super::tls::Connector;
 use super::{Outcome, http};
 use crate::definition::{Handler, HttpProbe};
@@ -42,7 +42,7 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
         .kill_on_drop(true);
     let spawned = command.spawn();
     let mut child = spawned.map_err(|error| format!("exec {program:?}: {error}"))?;
-    let _group = Group(child.id());
+    let _group = ProcessGroup(child.id());
     let (stdin, mut said) = (child.stdin.take(), Tail::new(OUTPUT_MAX));
     let text = format!("{answer}\n");
     let feeding = async {

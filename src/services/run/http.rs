@@ -10,7 +10,7 @@ use tokio::net::lookup_host;
 
 use super::Outcome;
 use super::output::Tail;
-use super::socket::words;
+use super::socket::describe_error;
 use super::tls::Connector;
 use crate::definition::HttpProbe;
 use crate::types::Health;
@@ -79,7 +79,7 @@ async fn request(
         let port = url.port_or_known_default().unwrap_or(443);
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let found = lookup_host((bare, port)).await;
-        let found = found.map_err(|error| format!("lookup {host}: {}", words(&error)))?;
+        let found = found.map_err(|error| format!("lookup {host}: {}", describe_error(&error)))?;
         builder = builder.resolve_to_addrs(name, &found.collect::<Vec<_>>());
         let authority = HeaderValue::from_str(&format!("{host}:{port}"));
         headers.insert(HOST, authority.map_err(|_unprintable| wrong("the host"))?);
@@ -120,7 +120,7 @@ fn cause(error: &reqwest::Error) -> String {
         inner = source;
     }
     match inner.downcast_ref::<std::io::Error>() {
-        Some(error) => words(error),
+        Some(error) => describe_error(error),
         None => inner.to_string(),
     }
 }

@@ -153,9 +153,9 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
 }
 
 /// The header fields of a gRPC call, uncompressed.
-fn request_headers(authority: &str, is_sealed: bool) -> Vec<u8> {
+fn request_headers(authority: &str, uses_tls: bool) -> Vec<u8> {
     // Indexed fields of the static table: `:method: POST`, and `:scheme`.
-    let mut block = vec![0x83, if is_sealed { 0x87 } else { 0x86 }];
+    let mut block = vec![0x83, if uses_tls { 0x87 } else { 0x86 }];
     // Literal values for names in the static table: `:path`, `:authority`, `content-type`.
     block.push(0x04);
     put_text(&mut block, "/grpc.health.v1.Health/Check");

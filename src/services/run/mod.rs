@@ -32,14 +32,14 @@ pub use handler::hand_over;
 pub(super) use tls::Connector;
 
 /// Maximum delay before the first run of a check.
-const FIRST_WITHIN: Duration = Duration::from_secs(1);
+const FIRST_RUN_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Default timeout of checks that open a connection, as in Consul.
-const SOCKET_WITHIN: Duration = Duration::from_secs(10);
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// Default timeout of script checks, as in Consul.
-const SCRIPT_WITHIN: Duration = Duration::from_secs(30);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Default time that a UDP check waits for a "port unreachable" error. The check passes if none
 /// arrives.
-const DATAGRAM_WITHIN: Duration = Duration::from_secs(1);
+const UDP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of connections that checks have open at the same time. The value is an estimate:
 /// above an agent's number of checks, and far below its file descriptor limit.
@@ -70,7 +70,7 @@ impl Outcome {
 }
 
 /// Resources shared by all running checks.
-struct Means {
+struct Resources {
     sockets: Semaphore,
     programs: Semaphore,
     catalogue: Arc<dyn Catalogue>,
@@ -87,7 +87,7 @@ pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
 
 /// Runs all checks of the table, and starts and stops them as the table changes. Never returns.
 pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>) {
-    let means = Arc::new(Means {
+    let resources = Arc::new(Resources {
         sockets: Semaphore::new(SOCKETS_MAX),
         programs: Semaphore::new(PROGRAMS_MAX),
         catalogue,
@@ -106,7 +106,7 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
             stays
         });
         for (run, definition) in wanted {
-            let task = repeat(services.clone(), run, definition, Arc::clone(&means));
+            let task = repeat(services.clone(), run, definition, Arc::clone(&resources));
             running.insert(run, tasks.spawn(task));
         }
         tokio::select! {
@@ -128,20 +128,25 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
 
 /// Runs one check at its interval until the task is aborted.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
-async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means: Arc<Means>) {
+async fn repeat(
+    services: Services,
+    run: u64,
+    check: Arc<CheckDefinition>,
+    resources: Arc<Resources>,
+) {
     if let Probe::Alias { node, service } = &check.probe {
         return alias::follow(
             &services,
             run,
             &check.id,
             (node, service),
-            &*means.catalogue,
+            &*resources.catalogue,
         )
         .await;
     }
-    let draw = || rand::rng().random::<f64>();
-    let soon = check.interval.min(FIRST_WITHIN).mul_f64(draw());
-    let mut pause = check.interval.mul_f64(draw());
+    let jitter = || rand::rng().random::<f64>();
+    let soon = check.interval.min(FIRST_RUN_DELAY_MAX).mul_f64(jitter());
+    let mut pause = check.interval.mul_f64(jitter());
     sleep(soon).await;
     loop {
         let max = output_max(
@@ -149,7 +154,7 @@ async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means
             check.output_max,
         );
         let tls = services.0.connector.load_full();
-        let outcome = means.run(&check, &tls, max).await;
+        let outcome = resources.run(&check, &tls, max).await;
         debug!(target: "agent", check = check.id, status = %outcome.health, "check ran");
         services.report(run, &check.id, &outcome);
         sleep(pause).await;
@@ -157,7 +162,7 @@ async fn repeat(services: Services, run: u64, check: Arc<CheckDefinition>, means
     }
 }
 
-impl Means {
+impl Resources {
     async fn run(&self, check: &CheckDefinition, tls: &Connector, max: usize) -> Outcome {
         let within = |usual| {
             if check.timeout.is_zero() {
@@ -166,16 +171,16 @@ impl Means {
                 check.timeout
             }
         };
-        let (slots, patience) = match check.probe {
-            Probe::Script { .. } => (&self.programs, within(SCRIPT_WITHIN)),
-            Probe::Udp { .. } => (&self.sockets, within(DATAGRAM_WITHIN)),
-            _ => (&self.sockets, within(SOCKET_WITHIN)),
+        let (slots, time_limit) = match check.probe {
+            Probe::Script { .. } => (&self.programs, within(SCRIPT_TIMEOUT)),
+            Probe::Udp { .. } => (&self.sockets, within(UDP_TIMEOUT)),
+            _ => (&self.sockets, within(SOCKET_TIMEOUT)),
         };
         let _slot = slots.acquire().await;
         let probing = async {
             match &check.probe {
-                Probe::Script { args } => script::run(args, patience, max).await,
-                Probe::Udp { address } => socket::udp(address, patience).await,
+                Probe::Script { args } => script::run(args, time_limit, max).await,
+                Probe::Udp { address } => socket::udp(address, time_limit).await,
                 Probe::Http(http) => http::run(http, tls, max).await,
                 Probe::Tcp { address, tls: with } => socket::tcp(address, with.as_ref(), tls).await,
                 Probe::Grpc { target, tls: with } => {
@@ -198,9 +203,11 @@ impl Means {
             // for UDP a timeout means passing.
             return probing.await;
         }
-        timeout(patience, probing).await.unwrap_or_else(|_elapsed| {
-            Outcome::critical(format!("no answer within {} s", patience.as_secs_f64()))
-        })
+        timeout(time_limit, probing)
+            .await
+            .unwrap_or_else(|_elapsed| {
+                Outcome::critical(format!("no answer within {} s", time_limit.as_secs_f64()))
+            })
     }
 }
 
@@ -237,28 +244,28 @@ impl Services {
     }
 
     /// Processes deadlines, such as TTL expiries, as they come due. Never returns.
-    pub(super) async fn watch_time(&self) {
+    pub(super) async fn run_timers(&self) {
         loop {
-            let alarm = self.read(|table| table.alarm);
+            let next_deadline = self.read(|table| table.next_deadline);
             let due = async {
-                match alarm {
+                match next_deadline {
                     Some(at) => sleep_until(at).await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
-                () = due => self.do_what_is_due().await,
-                () = self.0.alarm.notified() => {}
+                () = due => self.handle_deadlines().await,
+                () = self.0.deadline_changed.notified() => {}
             }
         }
     }
 
-    async fn do_what_is_due(&self) {
-        let rung = self.change(super::table::Table::ring);
-        for check in &rung.expired {
+    async fn handle_deadlines(&self) {
+        let overdue = self.change(super::table::Table::process_deadlines);
+        for check in &overdue.expired {
             warn!(target: "agent", check, "check missed TTL, is now critical");
         }
-        for (service, check) in &rung.lost {
+        for (service, check) in &overdue.to_deregister {
             info!(target: "agent", service, check,
                 "deregistering service that was critical for longer than its check allows");
             // The service may have been deregistered meanwhile.

@@ -13,7 +13,7 @@ use super::output::Tail;
 use crate::types::{Health, duration};
 
 /// Runs a program to completion. On timeout, kills its whole process group.
-pub(super) async fn run(args: &[String], patience: Duration, max: usize) -> Outcome {
+pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Outcome {
     let Some((program, rest)) = args.split_first() else {
         return Outcome::critical("no program is named");
     };
@@ -29,13 +29,13 @@ pub(super) async fn run(args: &[String], patience: Duration, max: usize) -> Outc
         Ok(child) => child,
         Err(error) => return Outcome::critical(format!("exec {program:?}: {error}")),
     };
-    let _group = Group(child.id());
+    let _group = ProcessGroup(child.id());
     let mut tail = Tail::new(max);
-    let Ok(ended) = timeout(patience, finish(&mut child, &mut tail)).await else {
-        let time = duration::format(patience);
-        let said = tail.text_with_count();
-        let gap = if said.is_empty() { "" } else { "\n\n" };
-        return Outcome::critical(format!("Timed out ({time}) running check{gap}{said}"));
+    let Ok(ended) = timeout(time_limit, finish(&mut child, &mut tail)).await else {
+        let time = duration::format(time_limit);
+        let captured = tail.text_with_count();
+        let gap = if captured.is_empty() { "" } else { "\n\n" };
+        return Outcome::critical(format!("Timed out ({time}) running check{gap}{captured}"));
     };
     let health = match ended.map(|status| status.code()) {
         Ok(Some(0)) => Health::Passing,
@@ -82,9 +82,9 @@ async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usi
 }
 
 /// Kills a program's process group when dropped, including any children left running.
-pub(super) struct Group(pub(super) Option<u32>);
+pub(super) struct ProcessGroup(pub(super) Option<u32>);
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         let id = self.0.and_then(|id| i32::try_from(id).ok());
         if let Some(group) = id.and_then(Pid::from_raw) {

@@ -20,7 +20,7 @@ pub(super) async fn dial(
     with: Option<&ProbeTls>,
     connector: &Connector,
 ) -> Result<Stream, String> {
-    let refused = |error: io::Error| format!("dial tcp {address}: {}", words(&error));
+    let refused = |error: io::Error| format!("dial tcp {address}: {}", describe_error(&error));
     let stream = TcpStream::connect(address).await.map_err(refused)?;
     match with {
         None => Ok(Stream::Plain(stream)),
@@ -38,7 +38,7 @@ pub(super) fn host_of(address: &str) -> &str {
 }
 
 /// Formats an I/O error. A refused connection gets Go's wording, which users know from Consul.
-pub(super) fn words(error: &io::Error) -> String {
+pub(super) fn describe_error(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connect: connection refused".to_owned(),
         _ => error.to_string(),
@@ -56,7 +56,7 @@ pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector)
 
 /// Critical if the operating system reports that no process listens on the port. Many services
 /// don't answer an empty datagram, so no response means passing.
-pub(super) async fn udp(address: &str, patience: Duration) -> Outcome {
+pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
     let silence = async {
         let to = lookup_host(address).await?.next();
         let to = to.ok_or_else(|| io::Error::other("no such host"))?;
@@ -70,8 +70,10 @@ pub(super) async fn udp(address: &str, patience: Duration) -> Outcome {
         socket.send(&[]).await?;
         socket.recv(&mut [0]).await
     };
-    match timeout(patience, silence).await {
-        Ok(Err(error)) => Outcome::critical(format!("dial udp {address}: {}", words(&error))),
+    match timeout(time_limit, silence).await {
+        Ok(Err(error)) => {
+            Outcome::critical(format!("dial udp {address}: {}", describe_error(&error)))
+        }
         Ok(Ok(_)) | Err(_) => Outcome::passing(format!("UDP connect {address}: Success")),
     }
 }

@@ -62,8 +62,11 @@ async fn where_nobody_listens_a_check_is_critical_in_words_that_users_know() {
     };
     let datagrams = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let silent = datagrams.local_addr().unwrap().to_string();
-    let patience = Duration::from_millis(50);
-    assert_eq!(socket::udp(&silent, patience).await.health, Health::Passing);
+    let time_limit = Duration::from_millis(50);
+    assert_eq!(
+        socket::udp(&silent, time_limit).await.health,
+        Health::Passing
+    );
     drop(datagrams);
     for outcome in [
         http::run(&http, &tls, 100).await,
@@ -132,9 +135,9 @@ async fn a_ping_has_to_come_back() {
     assert_eq!(outcome, Outcome::passing("HTTP2 ping was successful"));
 }
 
-async fn script(text: &str, patience: Duration) -> Outcome {
+async fn script(text: &str, time_limit: Duration) -> Outcome {
     let args = ["/bin/sh", "-c", text].map(str::to_owned);
-    script::run(&args, patience, 8).await
+    script::run(&args, time_limit, 8).await
 }
 
 #[tokio::test]
