@@ -128,7 +128,7 @@ impl Responder {
         match found {
             Ok(found) => Ok(found.answer),
             Err(error) => {
-                debug!(%error, "dns question not answered");
+                debug!(%error, "dns catalogue lookup failed");
                 Err(ResponseCode::ServFail)
             }
         }

@@ -63,9 +63,9 @@ impl Recursors {
         for recursor in order {
             match timeout(self.query_timeout, exchange(recursor, question, transport)).await {
                 Ok(Ok(answer)) if is_usable(&answer) => return Some(answer),
-                Ok(Ok(_refusal)) => debug!(addr = %recursor, "recursor has no answer"),
-                Ok(Err(error)) => debug!(addr = %recursor, %error, "recursor not asked"),
-                Err(_elapsed) => debug!(addr = %recursor, "recursor does not answer"),
+                Ok(Ok(_refusal)) => debug!(addr = %recursor, "recursor returned an error"),
+                Ok(Err(error)) => debug!(addr = %recursor, %error, "recursor query failed"),
+                Err(_elapsed) => debug!(addr = %recursor, "recursor timed out"),
             }
         }
         None

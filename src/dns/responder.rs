@@ -83,7 +83,7 @@ impl Responder {
         match encode::write(&mut answer, limits, &self.settings) {
             Ok(answer) => Some(answer),
             Err(error) => {
-                warn!(name = %query.name, %error, "dns answer not written");
+                warn!(name = %query.name, %error, "failed to encode dns response");
                 request::refusal(packet, ResponseCode::ServFail)
             }
         }

@@ -84,6 +84,6 @@ async fn send(socket: &Datagrams, reply_path: &ReplyPath, answer: Option<Vec<u8>
     if let Some(answer) = answer
         && let Err(error) = socket.send(&answer, reply_path).await
     {
-        debug!(addr = %reply_path.client, %error, "dns answer not sent");
+        debug!(addr = %reply_path.client, %error, "failed to send dns response");
     }
 }

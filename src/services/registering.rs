@@ -203,7 +203,7 @@ impl Services {
         }
         let kept = self.0.keeper.keep(files).await;
         kept.map_err(|error| {
-            warn!(target: "agent", %error, "services not kept for the next start");
+            warn!(target: "agent", %error, "failed to persist services and checks");
             ServicesError::Failed(error)
         })
     }

@@ -38,7 +38,10 @@ impl Services {
         let mut overridden = Vec::new();
         self.change(|table, at| {
             let mut of_services = Vec::new();
-            for ServiceDefinition { service, checks, .. } in services {
+            for ServiceDefinition {
+                service, checks, ..
+            } in services
+            {
                 if !old_services.remove(&service.id) {
                     overridden.push(FileChange::no_service(&service.id));
                 }
@@ -51,7 +54,8 @@ impl Services {
                 }
                 let service = &check.service_id;
                 if !service.is_empty() && !table.services.contains_key(service) {
-                    warn!(target: "agent", check = check.id, service, "check of no service left out");
+                    warn!(target: "agent", check = check.id, service,
+                        "skipping check of unknown service");
                     continue;
                 }
                 table.set_check(check.check(), Some(check), Origin::File, at);
@@ -85,7 +89,7 @@ impl Services {
         };
         let all = values.iter().map(read);
         let told = all.filter_map(|one| {
-            one.inspect_err(|error| warn!(target: "agent", %error, "definition left out"))
+            one.inspect_err(|error| warn!(target: "agent", %error, "skipping invalid definition"))
                 .ok()
         });
         told.collect()

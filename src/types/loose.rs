@@ -235,7 +235,7 @@ fn text(value: Value) -> Result<String, Value> {
 fn wrong(field: &str, expected: &'static str, value: &Value) -> LooseError {
     let found = match value {
         Value::Null => "null",
-        Value::Bool(_) => "a truth value",
+        Value::Bool(_) => "a boolean",
         Value::Number(_) => "that number",
         Value::String(_) => "that text",
         Value::Array(_) => "a list",

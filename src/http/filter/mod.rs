@@ -44,7 +44,7 @@ pub(super) enum FilterError {
     #[error("parentheses and `not` are nested more than {DEPTH_MAX} deep")]
     Deep,
     /// The expression has too many regular expressions.
-    #[error("`matches` stands {0} times, at most {PATTERNS_MAX} are taken")]
+    #[error("`matches` is used {0} times, at most {PATTERNS_MAX} are allowed")]
     Patterns(usize),
     /// A syntax error.
     #[error("expected {expected}, found {found}")]
@@ -55,7 +55,7 @@ pub(super) enum FilterError {
         found: String,
     },
     /// A string literal has no closing quote.
-    #[error("a quoted text has no end")]
+    #[error("unterminated quoted string")]
     Open,
     /// A regular expression is invalid.
     #[error("regular expression {pattern:?}: {why}")]
@@ -79,7 +79,7 @@ pub(super) enum FilterError {
         kind: &'static str,
     },
     /// A numeric field is compared with a value that is not a number.
-    #[error("{selector:?} is a number, and {value:?} is none")]
+    #[error("{selector:?} is a number, and {value:?} is not")]
     Number {
         /// The field.
         selector: String,

@@ -78,7 +78,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
         ("", "expected a selector, found the end"),
         ("Name", "expected an operator"),
         ("Name ==", "expected a value, found the end"),
-        ("Name == \"x", "a quoted text has no end"),
+        ("Name == \"x", "unterminated quoted string"),
         ("Name = x", "found `=`"),
         ("(Name == x", "expected `)`, found the end"),
         ("Name == x y", "expected `and`, `or` or the end, found `y`"),
@@ -92,7 +92,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
         ("Status == 1 or Foo == x", "Selector \"Foo\" is not valid"),
         (
             "Status == failed",
-            "\"Status\" is a number, and \"failed\" is none",
+            "\"Status\" is a number, and \"failed\" is not",
         ),
         (
             "Status is empty",
@@ -125,7 +125,7 @@ fn what_regular_expressions_are_compiled_to_is_bounded_for_all_of_them_together(
         (16, fits, Err("exceeded size limit")),
         (16, r"^(db|web|cache)-\d", Ok(true)),
         (1, &"()".repeat(32), Err("more than 32 groups")),
-        (17, "^web", Err("`matches` stands 17 times, at most 16")),
+        (17, "^web", Err("`matches` is used 17 times, at most 16")),
         (1, &format!("^({})$", names.join("|")), Ok(false)),
     ] {
         let seen = times(count, pattern).map_err(|error| error.to_string());

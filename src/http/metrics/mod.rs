@@ -113,7 +113,7 @@ fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     all.push(gauge(
         "live",
         flag(report.is_live),
-        "1 if the deciding loop turns",
+        "1 if the main loop is running",
     ));
     all.push(gauge(
         "ready",

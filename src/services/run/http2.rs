@@ -69,7 +69,7 @@ pub(super) async fn health(target: &str, with: Option<&ProbeTls>, tls: &Connecto
             let frame = next(&mut stream).await?;
             match frame.kind {
                 DATA => body.extend_from_slice(&frame.payload),
-                RST_STREAM => return Err("the server refused the question".to_owned()),
+                RST_STREAM => return Err("the server reset the stream".to_owned()),
                 _ => {}
             }
             let is_over = matches!(frame.kind, DATA | HEADERS) && frame.flags & END_STREAM != 0;
