@@ -10,7 +10,7 @@ pub struct ServerHealth {
     pub raft_id: RaftId,
     /// Whether the server is a voter.
     pub is_voter: bool,
-    /// The server is alive, answers in time and keeps up with the log.
+    /// The server is alive, responds in time and keeps up with the log.
     pub is_healthy: bool,
 }
 
@@ -22,7 +22,7 @@ pub fn failure_tolerance(health: &[ServerHealth]) -> usize {
 }
 
 impl View {
-    /// Every server of the raft configuration, in its order.
+    /// Returns the health of every server, in the order of the raft configuration.
     pub fn health(&self) -> Vec<ServerHealth> {
         let of = |peer: &Peer| ServerHealth {
             raft_id: peer.raft_id,
@@ -32,9 +32,9 @@ impl View {
         self.peers.iter().map(of).collect()
     }
 
-    /// The leader is always healthy. Another server is healthy if gossip sees it alive, it answered
-    /// recently and its log does not lag too far. Two heartbeat intervals are added to the contact
-    /// threshold, so that one lost answer does not make a server unhealthy.
+    /// The leader is always healthy. Another server is healthy if gossip sees it alive, it
+    /// responded recently and its log does not lag too far. Two heartbeat intervals are added to
+    /// the contact threshold, so that one lost response does not make a server unhealthy.
     pub(super) fn is_healthy(&self, peer: &Peer) -> bool {
         if peer.raft_id == self.own {
             return true;

@@ -5,10 +5,10 @@ use std::fmt;
 use super::{Peer, Server};
 use crate::types::{MemberStatus, RaftId};
 
-/// After a leave, too few of the remaining voters would be alive for a quorum.
+/// The error for a server whose departure would leave too few live voters for a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumBreaks {
-    /// The voters left, with whether each is alive, sorted by name.
+    /// The name of each remaining voter and whether it is alive, sorted by name.
     pub rest: Vec<(String, bool)>,
 }
 

@@ -19,8 +19,8 @@ pub fn majorities_meet(one: &BTreeSet<RaftId>, other: &BTreeSet<RaftId>) -> bool
     left < majority(one)
 }
 
-/// Whether a voter may be removed: more than half of the remaining voters must answer, so that they
-/// can commit the change and continue. False for the last voter.
+/// Whether the voter `goes` may be removed. More than half of the remaining voters must be
+/// responding, so that they can commit the change and continue. False for the last voter.
 pub fn may_go(voters: &BTreeSet<RaftId>, answering: &BTreeSet<RaftId>, goes: RaftId) -> bool {
     let rest = voters.iter().filter(|voter| **voter != goes);
     let answer = rest.clone().filter(|voter| answering.contains(voter));

@@ -2,11 +2,11 @@
 //! that keep up, updates addresses, and removes servers that left or were replaced. Also reports
 //! which voters are missing when the quorum is lost.
 //!
-//! Pure: a view goes in, and the next change (a `Duty`) comes out. The leader applies one change
-//! and then asks again, so no decision rests on outdated facts.
+//! This module does no I/O: it takes a [`View`] of the cluster and returns the next change, a
+//! [`Duty`]. The leader builds a new view after each change, so no decision uses stale data.
 //!
 //! The decisions and defaults follow Consul's autopilot. A learner is promoted only after it has
-//! answered and caught up.
+//! responded and caught up.
 
 mod health;
 mod leave;
@@ -32,15 +32,15 @@ pub use stability::Stability;
 /// A server as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
-    /// The server's raft node.
+    /// The server's raft id.
     pub raft_id: RaftId,
-    /// The agent.
+    /// The node id of the server's agent.
     pub node_id: NodeId,
     /// The server's name.
     pub name: NodeName,
-    /// Where raft reaches the server.
+    /// The address for raft messages.
     pub addr: SocketAddr,
-    /// The cluster the server says it is in.
+    /// The cluster id that the server announces, if any.
     pub cluster: Option<ClusterId>,
     /// The server's status in gossip.
     pub status: MemberStatus,
@@ -49,26 +49,27 @@ pub struct Server {
 /// A server in the raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// The raft node.
+    /// The server's raft id.
     pub raft_id: RaftId,
     /// Name of the agent when it was added.
     pub name: String,
-    /// Where raft reaches the server.
+    /// The address for raft messages.
     pub addr: SocketAddr,
     /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
     /// Last log index that the server is known to have.
     pub matched: u64,
-    /// The server answered the leader recently. Always false on a server that does not lead.
+    /// The server responded to the leader recently. Always false unless the local server is the
+    /// leader.
     pub is_answering: bool,
-    /// Time since the server last answered the leader, if it ever did.
+    /// Time since the server last responded to the leader, if it ever did.
     pub last_answer: Option<Duration>,
 }
 
-/// The inputs of one decision.
+/// The leader's snapshot of the cluster, from which autopilot chooses the next change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
-    /// The leader that decides.
+    /// The raft id of the local server, which is the leader.
     pub own: RaftId,
     /// The leader's cluster.
     pub cluster: ClusterId,
@@ -100,16 +101,16 @@ pub enum Duty {
     Promote(RaftId),
     /// Update a peer's address.
     Update(Server),
-    /// Take a peer out of the configuration.
+    /// Remove a peer from the configuration.
     Remove {
         /// The peer.
         raft_id: RaftId,
-        /// The cause.
+        /// Why the peer is removed.
         cause: Cause,
     },
 }
 
-/// Why a peer is taken out.
+/// Why a peer is removed from the raft configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// The server left, voluntarily or through `force-leave`.
@@ -118,7 +119,7 @@ pub enum Cause {
     Replaced,
     /// The server is dead, and replaced or not needed. It may rejoin later.
     Dead,
-    /// An operator took the server out.
+    /// An operator removed the server.
     Removed,
 }
 

@@ -8,7 +8,7 @@ impl View {
         self.servers.iter().find(|server| server.raft_id == raft_id)
     }
 
-    /// Live servers that are in this cluster or in none yet.
+    /// Live servers that belong to this cluster or have not joined any cluster yet.
     fn alive(&self) -> impl Iterator<Item = &Server> {
         let is_ours = |server: &&Server| server.cluster.is_none_or(|other| other == self.cluster);
         self.servers
@@ -27,9 +27,11 @@ impl View {
     }
 }
 
-/// Removes a peer that left, or whose name a live server with another raft id now has; the leader
-/// never removes itself for these reasons. Also removes any peer, even the leader, whose removal by
-/// an operator is recorded: the server that recorded it may have crashed before carrying it out.
+/// Removes a peer that has left or was replaced by a live server with the same name and another
+/// raft id. The leader never removes itself for these reasons.
+///
+/// Also completes a removal that an operator requested, even of the leader, because the server that
+/// recorded the request may have crashed before changing the configuration.
 pub(super) fn removal(view: &View) -> Option<Duty> {
     view.peers.iter().find_map(|peer| {
         let cause = if view.removed.contains(&peer.raft_id) {
@@ -70,7 +72,8 @@ fn goes_on(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool 
     rest().filter(is_there).count() * 2 > rest().count()
 }
 
-/// Whether a voter has announced its leave but still answers. This may be the leader itself.
+/// Whether a voter has announced that it is leaving but still responds. The voter may be the leader
+/// itself.
 fn is_leaving_yet_there(view: &View, peer: &Peer) -> bool {
     let status = view.server(peer.raft_id).map(|server| server.status);
     let has_left = matches!(status, Some(MemberStatus::Leaving | MemberStatus::Left));
@@ -99,8 +102,8 @@ pub(super) fn update(view: &View) -> Option<Duty> {
         .map(|server| Duty::Update(server.clone()))
 }
 
-/// Every alive server of this cluster, or of none yet, becomes a learner first, unless an operator
-/// took it out.
+/// Adds a live server that is not in the raft configuration as a learner, unless the server belongs
+/// to another cluster or an operator removed it.
 pub(super) fn addition(view: &View) -> Option<Duty> {
     let is_new = |server: &&Server| {
         view.peer(server.raft_id).is_none() && !view.removed.contains(&server.raft_id)
@@ -150,7 +153,8 @@ fn dead_voter(view: &View, has_successor: bool) -> Option<RaftId> {
     (may_go && alive * 2 > count).then_some(dead.raft_id)
 }
 
-/// A peer is dead only if both gossip and raft have lost it: either alone may be slow or cut off.
+/// A peer is dead only if it is unreachable through both gossip and raft, because either protocol
+/// alone may be slow or blocked.
 fn is_dead(view: &View, peer: &Peer) -> bool {
     let is_seen = view
         .server(peer.raft_id)

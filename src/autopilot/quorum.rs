@@ -6,35 +6,37 @@ use std::fmt;
 use super::{Peer, Server};
 use crate::types::{MemberStatus, RaftId};
 
-/// How many names a message lists; the rest are only counted.
+/// Maximum number of names listed in a message. The rest appear as "N more".
 const NAMES_SHOWN: usize = 8;
 
-/// Too many voters are missing: there is no leader until some of them are back with their disks.
+/// Too many voters are missing. No leader can be elected until enough return with their data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumLost {
     /// How many voters there are.
     pub voters: usize,
-    /// Those that are missing, sorted by name.
+    /// The missing voters, sorted by name.
     pub missing: Vec<Missing>,
 }
 
 /// A voter that is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
-    /// The name that the voter's agent had.
+    /// The voter's node name in the raft configuration.
     pub name: String,
-    /// What is known of the voter.
+    /// Why the voter counts as missing.
     pub absence: Absence,
 }
 
-/// What is known of a voter that is missing.
+/// Why a voter counts as missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Absence {
     /// Gossip does not see the voter alive. Its data may be intact.
     Silent,
-    /// Gossip sees the voter, and its server port does not answer: it hangs, or its port is shut.
+    /// Gossip sees the voter alive, but its server port does not respond: the process hangs or the
+    /// port is blocked.
     Deaf,
-    /// An agent with its name has another raft id, so this voter's data is probably gone.
+    /// A live server has the voter's name but another raft id, so the voter's data is probably
+    /// lost.
     OtherDisk,
 }
 

@@ -1,22 +1,25 @@
-//! How a server answers the bootstrap messages of other servers.
+//! Handles bootstrap requests from other servers.
 //!
-//! Implements the receiver's side of [rules 7 to 9](crate::docs::one_cluster). An answer that
-//! commits the server to something comes with a new ledger, which must be written to disk first.
+//! Implements the receiver's side of [rules 7 to 9](crate::docs::one_cluster). A response that
+//! commits this server to something, such as a promise, comes with an updated [`Ledger`], which
+//! must be on disk before the response is sent.
 
 use super::{
     Answer, Ballot, Expectation, Fate, Ledger, Message, No, Proposal, Raft, Says, Seat, View,
 };
 
-/// The result of handling a message. The driver syncs the ledger **before** it sends the answer.
+/// The result of handling a message. The driver must sync the new [`Ledger`] to disk **before** it
+/// sends the response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Step {
-    /// The next ledger, if it changes.
+    /// The bootstrap state to persist, if it has changed.
     pub write: Option<Ledger>,
-    /// What to answer.
+    /// The response to send.
     pub answer: Answer,
 }
 
-/// Answers a message. `view.ledger` must be what is on disk, and stay so until the step is done.
+/// Handles a bootstrap message. `view.ledger` must match the state on disk, and nothing else may
+/// write that state until the returned step has been carried out.
 pub fn answer(view: &View, message: &Message) -> Step {
     let (write, says) = match message {
         Message::Ask => (None, Says::Noted),
@@ -39,7 +42,8 @@ pub fn answer(view: &View, message: &Message) -> Step {
     Step { write, answer }
 }
 
-/// Rule 7: promises at most one proposal at a time, or declines with a reason.
+/// Handles `Prepare`: promises to support the proposal, or declines with a reason. A server holds
+/// at most one promise at a time (rule 7).
 fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
     let cluster = proposal.cluster;
     let yes = Says::Yes {
@@ -50,8 +54,8 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
         Some(why) => (None, Says::No { cluster, why }),
         None if view.ledger.bound() == Some(proposal) => (None, yes),
         None => {
-            // A promise to an earlier round of the same proposer is released by this later round:
-            // see `Ballot`.
+            // A proposer starts a new round only after its previous round is over (see `Ballot`),
+            // so any promise made to the earlier round is released.
             let free = match view.ledger.bound() {
                 Some(earlier) => view.ledger.with_over(earlier.ballot),
                 None => view.ledger.clone(),
@@ -61,7 +65,7 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
     }
 }
 
-/// The first reason not to promise.
+/// Returns the first reason to decline the proposal, if any.
 fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     if !proposal.is_sound() {
         return Some(No::Malformed);
@@ -75,7 +79,8 @@ fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     seat_obstacle(view, proposal).or_else(|| own_obstacle(view, proposal))
 }
 
-/// Why the ledger forbids a promise, if it does.
+/// Returns a reason to decline based on the persisted state: this server is in a cluster, is bound
+/// to another proposal, or has already refused this proposal.
 fn seat_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     match view.ledger.seat() {
         Seat::Blank => None,
@@ -92,7 +97,7 @@ fn seat_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     }
 }
 
-/// Why this server's knowledge or configuration forbids a promise, if it does.
+/// Returns a reason to decline based on this server's configuration, ids or view of its peers.
 fn own_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     let own = &view.own.server;
     if let Some(cluster) = view.clusters().into_keys().next() {
@@ -120,9 +125,9 @@ fn own_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     (!view.ledger.has_room(proposal.ballot.proposer, true)).then_some(No::Full)
 }
 
-/// Whether gossip knows the proposer with this raft id. Otherwise a promise could bind this server
-/// to a proposer that does not exist. A real proposer retries, and succeeds once gossip has caught
-/// up.
+/// Whether the gossip member list contains the proposer, with a matching raft id. Without this
+/// check, a promise could bind this server to a proposer that does not exist. A real proposer
+/// retries, and succeeds once gossip has caught up.
 fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
     proposal
         .proposer()
@@ -158,8 +163,9 @@ fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     }
 }
 
-/// Whether this server may declare a proposal dead. It must be a member other than the proposer,
-/// must still have its ledger, and its raft must not have committed a bootstrap.
+/// Whether this server may abort a proposal by declaring that it will never promise. The server
+/// must be a proposed member other than the proposer, must not have lost its [`Ledger`], and must
+/// not have committed a bootstrap in raft.
 fn may_renounce(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
     let has_founded =
@@ -171,8 +177,8 @@ fn may_renounce(view: &View, proposal: &Proposal) -> bool {
         && !has_founded
 }
 
-/// Rules 8 and 9: releases this server from a proposal that has ended, unless raft has committed
-/// it.
+/// Handles `Over`: releases this server from an aborted proposal, unless raft has already committed
+/// the proposal (rules 8 and 9).
 fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     let bound = view.ledger.bound()?;
     let is_concerned =
@@ -185,7 +191,7 @@ fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     (is_concerned && is_open).then(|| view.ledger.with_over(bound.ballot))
 }
 
-/// Says whether a ballot follows another of the same proposer.
+/// Whether `ballot` is a later round than `other`, from the same proposer.
 fn is_later(ballot: Ballot, other: Ballot) -> bool {
     ballot.proposer == other.proposer && ballot.round > other.round
 }

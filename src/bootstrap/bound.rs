@@ -1,11 +1,15 @@
-//! Rule 9: how a server that is bound to a proposal resolves it, so that no promise blocks forever.
+//! Resolves a stalled bootstrap proposal that this server is *bound* to (has made or promised to
+//! support), so that no promise blocks forever. Implements [rule 9](crate::docs::one_cluster).
 //!
-//! A proposal commits only if a quorum of its members admit its raft messages. A member that has
-//! refused it admits none until it has committed. So once the refusals leave no quorum (two of
-//! three members, for example), the proposal is dead, whichever servers return later. Conversely,
-//! once a quorum has admitted raft messages, there can never be enough refusals, and members may
-//! withdraw theirs. A single member that has not promised and never will also ends the proposal,
-//! because raft is initialised only after every member's promise.
+//! A proposal commits only if a quorum of its members accept its raft messages. When the proposer
+//! stops responding, a member may *refuse* the proposal: it then rejects those messages unless the
+//! proposal commits elsewhere. Once the refusals leave no quorum (two of three members, for
+//! example), the proposal can never commit, whichever servers return later. Conversely, once a
+//! quorum has accepted raft messages, there can never be enough refusals, and members may withdraw
+//! theirs.
+//!
+//! A single member that has not promised and never will also aborts the proposal, because raft is
+//! initialised only after every member has promised.
 
 use crate::types::{NodeName, RaftId};
 
@@ -14,7 +18,8 @@ use super::{Change, Decision, Fate, Proposal, Question, Raft, Seat, View, Waitin
 /// One way to resolve a proposal; `None` if it does not apply.
 type Rule = fn(&Case<'_>) -> Option<Decision>;
 
-/// Decides for a server that is bound to a proposal; `None` for any other server.
+/// Returns the next step for a server that has made or promised an unresolved proposal, and `None`
+/// for any other server.
 pub(super) fn decide(view: &View) -> Option<Decision> {
     let (proposal, is_promise, has_refused) = match view.ledger.seat() {
         Seat::Promised { proposal, refused } => (proposal, true, *refused),
@@ -35,7 +40,7 @@ pub(super) fn decide(view: &View) -> Option<Decision> {
     Some(decision.unwrap_or_else(|| case.wait()))
 }
 
-/// The proposal that this server is bound to.
+/// The unresolved proposal and this server's part in it: the input of each rule below.
 struct Case<'a> {
     view: &'a View,
     proposal: &'a Proposal,
@@ -53,7 +58,8 @@ fn committed(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Releases the proposal if a member reports it dead, or the refusals leave no quorum.
+/// Releases this server from the proposal if a member reports that it can never commit, or so many
+/// members have refused it that no quorum remains.
 fn dead(case: &Case<'_>) -> Option<Decision> {
     let refusals = case.count(Fate::Refused) + usize::from(case.has_refused);
     let is_dead = case.count(Fate::Dead) > 0 || refusals >= case.proposal.blocking();
@@ -82,8 +88,8 @@ fn join(case: &Case<'_>) -> Option<Decision> {
     (case.is_promise && case.has_committed()).then_some(Decision::Join(case.proposal.cluster))
 }
 
-/// Asks the members about the proposal, but only once it is overdue: the question ends the proposal
-/// if it reaches a member before the proposer's `Prepare` does.
+/// Queries the other members for the proposal's status, but only once the proposal is overdue. A
+/// query that reached a member before the proposer's `Prepare` would abort the proposal.
 fn ask(case: &Case<'_>) -> Option<Decision> {
     if !case.view.is_overdue {
         return Some(Decision::Wait(in_progress(case.proposal)));
@@ -99,8 +105,9 @@ fn ask(case: &Case<'_>) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// A member that has only promised refuses the proposal if the proposer is silent, unless another
-/// member has admitted raft messages and so can complete the bootstrap.
+/// Refuses the proposal if the proposer does not respond and this member has not started raft for
+/// it. Does not apply if another member has started raft, because that member can complete the
+/// bootstrap.
 fn refuse(case: &Case<'_>) -> Option<Decision> {
     let is_member = case.proposal.has(case.own());
     let may = case.is_promise && is_member && !case.has_refused && case.founding() == 0;
@@ -115,7 +122,8 @@ impl Case<'_> {
         self.view.own.server.raft_id
     }
 
-    /// The other members and their answers: `None` if not asked yet, `Some(None)` if silent.
+    /// The other members and the proposal status that each reported: `None` if not queried yet,
+    /// `Some(None)` if the member did not respond.
     fn others(&self) -> impl Iterator<Item = (&super::Server, Option<Option<Fate>>)> {
         self.proposal
             .others(self.own())
@@ -128,7 +136,8 @@ impl Case<'_> {
             .count()
     }
 
-    /// How many other members have started raft for the proposal. If any has, so has the proposer.
+    /// How many other members have started raft for the proposal. The proposer always starts first,
+    /// so it is counted as soon as any member has started, even if it does not respond.
     fn founding(&self) -> usize {
         let proposer = self.proposal.ballot.proposer;
         let told = self
@@ -146,7 +155,8 @@ impl Case<'_> {
         self.count(Fate::Committed) > 0 || self.view.clusters().contains_key(&self.proposal.cluster)
     }
 
-    /// Whether the proposer was asked and did not answer, was wiped, or has lost its ledger.
+    /// Whether the proposer failed to respond to a query, or no longer knows the proposal because
+    /// it lost its data.
     fn is_proposer_silent(&self) -> bool {
         let proposer = self.proposal.ballot.proposer;
         matches!(

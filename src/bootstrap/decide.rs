@@ -16,46 +16,48 @@ use super::{
 /// What to do next. The driver must handle every variant.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Decision {
-    /// Write this ledger, synced; then decide again.
+    /// Write this ledger and sync it to disk, then call [`decide`] again.
     Write {
-        /// The next ledger.
+        /// The bootstrap state to persist.
         ledger: Ledger,
-        /// What the ledger records.
+        /// What has changed.
         change: Change,
     },
-    /// Wipe the raft state of this dead proposal, then write [`Ledger::wiped`].
+    /// Delete the raft state left by the aborted proposal for this cluster, then write
+    /// [`Ledger::wiped`].
     Wipe(ClusterId),
-    /// Call raft's `initialize` with exactly these members (rule 8). The ledger already records
-    /// this, so the decision is repeated after a crash.
+    /// Call raft's `initialize` with exactly these members (rule 8). The intent is already on disk,
+    /// so the same decision is returned again after a crash.
     Initialize(Proposal),
-    /// Ask these servers, then decide again with their answers.
+    /// Query these servers, then decide again with their responses.
     Ask(Vec<Question>),
     /// Generate a cluster id and begin a [`Tally`](super::Tally) with this draft (rule 6).
     Propose(Draft),
     /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1).
     Join(ClusterId),
-    /// Serve: this server is in this cluster, which has committed.
+    /// The bootstrap is complete: run as a member of this cluster.
     Serve(ClusterId),
-    /// Do nothing, and say why.
+    /// Do nothing for now, and report this reason.
     Wait(Waiting),
 }
 
-/// What a written ledger records.
+/// The state change that a [`Decision::Write`] persists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// Another server is in this cluster (rule 1).
+    /// This server learned that another server already belongs to this cluster (rule 1).
     Heard(ClusterId),
     /// This cluster has committed its first entry.
     Committed(ClusterId),
-    /// This member refuses the proposal, because its proposer is silent (rule 9).
+    /// This member refuses the proposal, because the proposer does not respond (rule 9).
     Refused(ClusterId),
-    /// Refusals can no longer end the proposal, so this member withdraws its own (rule 9).
+    /// This member withdraws its refusal, because refusals can no longer abort the proposal
+    /// (rule 9).
     Lifted(ClusterId),
     /// The proposal for this cluster can never commit (rule 9).
     Released(ClusterId),
 }
 
-/// A question for one server.
+/// A status query to send to one server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Question {
     /// The server to ask.
@@ -64,12 +66,13 @@ pub struct Question {
     pub about: Option<Proposal>,
 }
 
-/// A proposal without its cluster id, which only the driver can generate.
+/// A proposal without its cluster id. The id is random, so the driver has to generate it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Draft {
     /// The members, this server among them, in ascending order of node id.
     pub members: Vec<Server>,
-    /// The other blank servers: members and witnesses, all of which are asked to promise.
+    /// The servers to send `Prepare` to: all other [blank](Standing::Blank) servers, whether they
+    /// are proposed as members or not.
     pub ask: Vec<Server>,
 }
 
@@ -99,15 +102,16 @@ pub fn decide(view: &View) -> Decision {
         .unwrap_or_else(|| propose(view))
 }
 
-/// A server with raft data but no ledger may already be in a cluster, so it never bootstraps.
+/// A server that has raft data but no [`Ledger`] may already be in a cluster, so it never
+/// bootstraps.
 fn lost(view: &View) -> Option<Decision> {
     view.is_lost()
         .then_some(Decision::Wait(Waiting::LedgerLost))
 }
 
-/// Rule 1: records on disk that a cluster exists, once one of its members has said so. A
-/// second-hand report counts only while it is being made; if it were recorded, it could never be
-/// withdrawn.
+/// Rule 1: records on disk that a cluster exists, once one of its own members has reported it. A
+/// report from a non-member is not persisted and counts only while it is current, because a
+/// persisted report could never be withdrawn.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -119,7 +123,8 @@ fn remember(view: &View) -> Option<Decision> {
         })
 }
 
-/// Rules 8 and 9: first finishes the step that the ledger records as begun.
+/// Resumes what the persisted state requires: serving as a member, wiping an aborted proposal's
+/// raft state, or initialising raft as the proposer (rules 8 and 9).
 fn seated(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
@@ -150,7 +155,8 @@ fn not_asked(view: &View) -> Option<Decision> {
     (!is_told).then_some(Decision::Wait(Waiting::NotAsked))
 }
 
-/// Asks each live server directly, because a server counts as blank only if it says so itself.
+/// Queries each live server whose state is unknown or stale. A server counts as
+/// [blank](Standing::Blank) only if it reports that state itself.
 fn ask(view: &View) -> Option<Decision> {
     let unasked: Vec<Question> = view
         .alive()
@@ -178,7 +184,7 @@ fn mismatch(view: &View) -> Option<Decision> {
     (!others.is_empty()).then_some(Decision::Wait(Waiting::Mismatch { own, others }))
 }
 
-/// Rule 4: a server that is alive and does not answer may be in a cluster.
+/// Rule 4: waits while a live server does not report its state, because it may be in a cluster.
 fn silent(view: &View) -> Option<Decision> {
     let silent: Vec<NodeName> = view
         .alive()
@@ -204,7 +210,7 @@ fn in_progress(view: &View) -> Option<Decision> {
     })
 }
 
-/// Rule 2: waits until there are at least `bootstrap_expect` blank servers.
+/// Rule 2: waits until at least `bootstrap_expect` servers are available as initial members.
 fn too_few(view: &View) -> Option<Decision> {
     let Expectation::Servers(expect) = view.own.expectation else {
         return None;
@@ -214,8 +220,8 @@ fn too_few(view: &View) -> Option<Decision> {
     (!is_enough).then_some(Decision::Wait(Waiting::Servers { here, expect }))
 }
 
-/// Rule 5: waits until the blank servers are more than half of all servers that may exist, or with
-/// `strict` all of them.
+/// Rule 5: waits until more than half of all servers that may exist have reported that they are
+/// [blank](Standing::Blank). With [`Safety::Strict`](super::Safety::Strict), all of them must have.
 fn unheard(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
@@ -244,9 +250,9 @@ fn stand_by(view: &View) -> Option<Decision> {
     })
 }
 
-/// Rule 6, and rule 10 for `-bootstrap`: the members are the expected number of servers with the
-/// smallest node ids, so servers with the same view choose the same members. All blank servers are
-/// asked.
+/// Drafts a proposal (rule 6, or rule 10 for `-bootstrap`). The members are the first
+/// `bootstrap_expect` candidates from `founders`, so servers with the same view choose the same
+/// members. Promises are requested from all [blank](Standing::Blank) servers, not only the members.
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
         Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),
@@ -264,8 +270,9 @@ fn propose(view: &View) -> Decision {
     Decision::Propose(Draft { members, ask })
 }
 
-/// The blank servers that can be members, including this server: first those with the same
-/// `bootstrap_expect`, then, as in Consul, those without it. Each group is sorted by node id.
+/// The candidates for initial membership, including this server: first the [blank](Standing::Blank)
+/// servers with the same `bootstrap_expect`, then, as in Consul, those without that setting. Each
+/// group is sorted by node id.
 fn founders(view: &View) -> impl Iterator<Item = &Server> {
     let untold: BTreeSet<&Server> = view
         .blank()
@@ -275,7 +282,7 @@ fn founders(view: &View) -> impl Iterator<Item = &Server> {
     told_alike(view).into_iter().chain(untold)
 }
 
-/// The blank servers with the same bootstrap setting as this server, including itself.
+/// This server and the [blank](Standing::Blank) servers with the same bootstrap setting.
 fn told_alike(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()

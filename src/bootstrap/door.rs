@@ -8,16 +8,17 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ledger, Raft, Seat};
 
-/// What the envelope of a raft message says.
+/// The sender's cluster information, from the envelope of a raft message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Speech {
     /// The sender's [`Ledger::raft_cluster`].
     pub cluster: ClusterId,
-    /// The sender knows that the cluster has committed: it has a [`Ledger::cluster`].
+    /// The sender knows that the cluster has committed its first entry, that is, the sender's
+    /// [`Ledger::cluster`] is set.
     pub has_committed: bool,
 }
 
-/// What becomes of a raft message.
+/// Whether an incoming raft message is delivered or rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Admission {
     /// Deliver the message.
@@ -37,25 +38,26 @@ pub enum Shut {
     /// This server also knows of another cluster, and joins neither.
     #[error("this server knows of cluster {0}, too")]
     Ambiguous(ClusterId),
-    /// This server is bound to a proposal that the message is not part of.
+    /// This server is taking part in a bootstrap proposal that the message does not belong to.
     #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// This member has refused the proposal (rule 9).
     #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
-    /// This server has not promised the proposal as a member, and it is not known to have
-    /// committed.
+    /// The sender's cluster is not known to have committed yet, and this server has not promised to
+    /// be one of its initial members.
     #[error("this server is not a member of the proposed cluster {0}")]
     NotMember(ClusterId),
-    /// This server has raft data, but no ledger that says which cluster it belongs to.
+    /// This server has raft data, but no record of which cluster the data belongs to.
     #[error("this server has raft data but no record of its cluster")]
     LedgerLost,
 }
 
-/// Decides about a raft message.
+/// Decides whether an incoming raft message may be delivered.
 ///
-/// A member that promised admits the proposal's messages (rule 8). A member that refused (rule 9),
-/// a witness and a blank server admit them only after the cluster has committed.
+/// A proposed member that has promised accepts the proposal's messages (rule 8). Other servers,
+/// including a member that has refused the proposal (rule 9), accept them only after the cluster
+/// has committed its first entry.
 pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,
@@ -89,7 +91,8 @@ pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admiss
     }
 }
 
-/// A blank server adopts the committed cluster that adds it, unless it knows of another cluster.
+/// A server with no cluster and no promise joins the sender's cluster, provided that the cluster
+/// has committed and the server knows of no other cluster.
 fn blank(ledger: &Ledger, speech: Speech) -> Admission {
     let other = ledger
         .heard()

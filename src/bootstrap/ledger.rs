@@ -1,9 +1,8 @@
 //! The ledger: a server's durable record of its proposals, promises and cluster.
 //!
-//! Defines the transitions without checking them: *whether* one is allowed is decided by `decide`,
-//! `answer`, `tally` and `door`, which are the only callers. A transition is a function from one
-//! ledger to the next; the next one counts only once it is on disk. The states are those of [rules
-//! 6 to 9](crate::docs::one_cluster).
+//! Defines the state transitions of [rules 6 to 9](crate::docs::one_cluster) without validating
+//! them. The callers (`decide`, `answer`, `tally` and `door`) decide whether a transition is
+//! allowed. Each transition returns a new ledger, which takes effect only once it is on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,19 +12,22 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ballot, Proposal, Server, Standing};
 
-/// How many clusters are remembered. Two are already enough to prevent joining any.
+/// Maximum number of existing clusters to record. A server that knows of two already joins neither,
+/// so a small limit is enough.
 const HEARD_MAX: usize = 8;
 
-/// How many proposers' last rounds are remembered. The limit keeps a peer that invents proposers
-/// from filling the disk.
+/// Maximum number of proposers whose last finished round is recorded. Keeps a peer that forges
+/// proposer ids from filling the disk.
 const PROPOSERS_MAX: usize = 1024;
 
-/// A proposer that gossip does not know is recorded only while the ledger has fewer proposers than
-/// this. A peer that invents proposers thus causes a limited number of writes and cannot crowd out
-/// real ones. Far more than the number of proposers that a site ever loses.
+/// A proposer that is not in the gossip member list is recorded only while the ledger holds fewer
+/// proposers than this. Forged proposer ids therefore cause a bounded number of writes and cannot
+/// crowd out real proposers. The value is far above the number of real proposers that ever
+/// disappear from a deployment.
 const STRANGERS_MAX: usize = 64;
 
-/// The durable record. The driver writes it atomically and syncs it before acting on it.
+/// A server's persistent bootstrap state. The driver writes it atomically and syncs it before
+/// acting on it.
 ///
 /// The ledger belongs to one raft id. A server that loses its ledger needs a new raft id, or it
 /// could break a promise that it has forgotten.
@@ -50,7 +52,7 @@ enum Form {
 /// The server's state in the bootstrap protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Seat {
-    /// In no cluster and bound to nothing.
+    /// This server is in no cluster and is not taking part in any proposal.
     #[default]
     Blank,
     /// This server is collecting promises for this proposal (rule 6). A restart aborts it: see
@@ -58,16 +60,19 @@ pub enum Seat {
     Preparing(Proposal),
     /// This server has promised another server's proposal (rule 7).
     Promised {
-        /// The proposal that this server promised, as a member or as a witness.
+        /// The promised proposal. This server is not necessarily one of its members.
         proposal: Proposal,
-        /// This server refused the proposal because the proposer went silent (rule 9), and rejects
-        /// its raft messages until it has committed elsewhere. Never set for a witness.
+        /// This server refused the proposal because the proposer stopped responding (rule 9), and
+        /// rejects its raft messages until it has committed elsewhere. Only the proposal's members
+        /// can refuse.
         refused: bool,
     },
-    /// Raft runs for this proposal, which is not known to have committed. The proposer enters this
-    /// state before `initialize` (rule 8), other members on the first raft message.
+    /// Raft has started for this proposal, but is not known to have committed an entry. The
+    /// proposer enters this state before `initialize` (rule 8), other members on the first raft
+    /// message.
     Founding(Proposal),
-    /// The proposal is dead, and the raft state that it left must be wiped before anything else.
+    /// The proposal was aborted after raft had started. Its raft state must be deleted before the
+    /// server does anything else.
     Wiping(Proposal),
     /// The server is in this cluster, which has committed. This state is final.
     Member(ClusterId),
@@ -79,8 +84,8 @@ impl Ledger {
         &self.seat
     }
 
-    /// The cluster this server belongs to, once it is known to have committed. This, and nothing
-    /// else, goes into announcements and the frames of the server port.
+    /// The cluster this server belongs to, once it is known to have committed. Gossip announcements
+    /// and frames on the server port carry only this id, never the id of an uncommitted proposal.
     pub const fn cluster(&self) -> Option<ClusterId> {
         match self.seat {
             Seat::Member(cluster) => Some(cluster),
@@ -88,8 +93,8 @@ impl Ledger {
         }
     }
 
-    /// The cluster that raft runs for, committed or not. It goes into the envelope of each raft
-    /// message, together with `cluster().is_some()` to say whether it has committed.
+    /// The cluster that raft was started for, committed or not. The envelope of each raft message
+    /// carries this id, and `cluster().is_some()` to indicate whether the cluster has committed.
     pub const fn raft_cluster(&self) -> Option<ClusterId> {
         match &self.seat {
             Seat::Member(cluster) => Some(*cluster),
@@ -98,12 +103,12 @@ impl Ledger {
         }
     }
 
-    /// The committed clusters this server heard of, while it is in none itself.
+    /// The existing clusters that this server has learned of. Empty once it has joined a cluster.
     pub const fn heard(&self) -> &BTreeSet<ClusterId> {
         &self.heard
     }
 
-    /// The proposal that binds the server, if one does.
+    /// The unresolved proposal that this server has made or promised, if any.
     pub const fn bound(&self) -> Option<&Proposal> {
         match &self.seat {
             Seat::Preparing(proposal)
@@ -114,7 +119,8 @@ impl Ledger {
         }
     }
 
-    /// Says whether a proposal, and with it every earlier one of its proposer, is known to be over.
+    /// Whether the proposal with this ballot is known to be aborted, which implies that the
+    /// proposer's earlier rounds are too.
     pub fn is_over(&self, ballot: Ballot) -> bool {
         self.over
             .get(&ballot.proposer)
@@ -135,8 +141,9 @@ impl Ledger {
         }
     }
 
-    /// The ledger after a restart, if it changes: a proposal in preparation ends, because its
-    /// answers are lost (rule 9). The driver writes the result before it sends any message.
+    /// Returns the updated ledger after a restart, or `None` if nothing changes. A proposal that
+    /// was still collecting promises is aborted, because the responses were held only in memory
+    /// (rule 9). The driver writes the result before it sends any message.
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
             Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
@@ -144,7 +151,7 @@ impl Ledger {
         }
     }
 
-    /// The ledger after the raft state of a dead proposal has been wiped.
+    /// Returns the ledger to write once an aborted proposal's raft state has been deleted.
     #[must_use]
     pub fn wiped(&self) -> Self {
         match &self.seat {
@@ -153,8 +160,8 @@ impl Ledger {
         }
     }
 
-    /// Abandons the proposal that binds this server; only on an operator's command. Safe only if
-    /// the members that do not answer never come back.
+    /// Abandons the unresolved proposal at an operator's request. This is safe only if the
+    /// proposal's unreachable members never come back.
     pub fn abandoned(&self) -> Option<Self> {
         match &self.seat {
             Seat::Wiping(_) => None,
@@ -162,10 +169,10 @@ impl Ledger {
         }
     }
 
-    /// Continues this server's data as a new, committed cluster; only on an operator's command,
-    /// after a majority was lost. The driver also rewrites raft's configuration, and must check
-    /// that the old cluster had committed. `None` unless raft runs for a cluster here: a mere
-    /// promise can be kept or abandoned, but not recovered.
+    /// Moves this server and its data to a new, committed cluster, when an operator recovers from a
+    /// lost majority. The driver also rewrites raft's configuration, and must check that the old
+    /// cluster had committed. Returns `None` if raft has not started on this server: with only a
+    /// promise, there is no data to recover.
     pub fn recovered(&self, cluster: ClusterId) -> Option<Self> {
         self.raft_cluster()
             .map(|_former| self.with_cluster(cluster))
@@ -201,7 +208,8 @@ impl Ledger {
         }))
     }
 
-    /// Records a promise (rule 7). Any proposal that bound the server before is over.
+    /// Records a promise (rule 7). Any proposal that the server promised earlier must already be
+    /// over.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Promised {
             proposal: proposal.clone(),
@@ -209,7 +217,7 @@ impl Ledger {
         })
     }
 
-    /// Sets or lifts the refusal of the promise (rule 9).
+    /// Records or withdraws this server's refusal of the proposal that it promised (rule 9).
     pub(super) fn with_refusal(&self, refused: bool) -> Self {
         match &self.seat {
             Seat::Promised { proposal, .. } => self.with_seat(Seat::Promised {
@@ -220,12 +228,12 @@ impl Ledger {
         }
     }
 
-    /// Lets raft run for a proposal that has not committed (rule 8).
+    /// Records that raft may start for a proposal that has not committed yet (rule 8).
     pub(super) fn with_founding(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Founding(proposal.clone()))
     }
 
-    /// Enters a cluster that has committed.
+    /// Records that this server is a member of a committed cluster.
     pub(super) fn with_cluster(&self, cluster: ClusterId) -> Self {
         let mut next = self.with_seat(Seat::Member(cluster));
         next.heard.clear();

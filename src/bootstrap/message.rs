@@ -1,4 +1,4 @@
-//! The messages of the bootstrap protocol: requests and answers on the server port.
+//! The requests and responses of the bootstrap protocol, sent on the server port.
 //!
 //! They are encoded with postcard, so add new variants at the end and never change an existing
 //! variant. A server reports only its own state, never another server's.
@@ -14,9 +14,9 @@ use super::{Ballot, Expectation, Proposal};
 pub enum Message {
     /// Asks for the receiver's bootstrap state.
     Ask,
-    /// Asks a member of this proposal what became of it; sent by servers bound to it (rule 9). A
-    /// member that has not promised records that it never will, and answers that the proposal is
-    /// dead.
+    /// Queries a member of this proposal for the proposal's status. Sent by servers that are
+    /// waiting for its outcome (rule 9). A member that has not promised records that it never will,
+    /// and responds with [`Fate::Dead`].
     AskAbout(Proposal),
     /// Asks the receiver to promise this proposal, and no other until it ends (rules 6 and 7).
     Prepare(Proposal),
@@ -28,14 +28,14 @@ pub enum Message {
 /// The bootstrap state that a server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Standing {
-    /// The server is in no cluster, is bound to no proposal, and knows of no cluster.
+    /// The server is in no cluster, is not taking part in any proposal, and knows of no cluster.
     Blank,
-    /// The server is proposing this cluster now. The proposal ends within the proposer's time
-    /// limit.
+    /// The server is collecting promises for this cluster. The proposal succeeds or is aborted
+    /// within the proposer's timeout.
     Proposing(ClusterId),
     /// The server has promised the proposal for this cluster.
     Promised(ClusterId),
-    /// Raft runs here for this cluster, which is not known to have committed anything yet.
+    /// The server has started raft for this cluster, but knows of no committed entry yet.
     Founding(ClusterId),
     /// The server is in this cluster, which has committed.
     InCluster(ClusterId),
@@ -46,12 +46,12 @@ pub enum Standing {
     Lost,
 }
 
-/// What has become of a proposal, as one server knows.
+/// The status of a proposal, as far as one server knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
-    /// This server is not bound to the proposal and cannot tell what became of it.
+    /// This server is not taking part in the proposal and does not know its outcome.
     Unbound,
-    /// The proposal binds this server.
+    /// This server has made or promised the proposal and is waiting for its outcome.
     Pending,
     /// This member promised and then refused the proposal, and rejects its raft messages until it
     /// has committed elsewhere.
@@ -64,53 +64,54 @@ pub enum Fate {
     Dead,
 }
 
-/// The answer to any [`Message`].
+/// The response to any [`Message`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// The answering server's raft id. If it is not the expected id, the server was wiped.
+    /// The responder's raft id. An unexpected id means that the server's data directory was wiped.
     pub from: RaftId,
-    /// The answering server's state after handling the message.
+    /// The responder's state after handling the message.
     pub standing: Standing,
-    /// The part of the answer that depends on the request.
+    /// The request-specific part of the response.
     pub says: Says,
 }
 
-/// The part of an answer that depends on the question.
+/// The request-specific part of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Says {
-    /// The answer to `Ask` and `Over`.
+    /// Acknowledges `Ask` or `Over`.
     Noted,
-    /// The answer to `AskAbout`.
+    /// The response to `AskAbout`.
     Fate(Fate),
     /// The server accepts a `Prepare`, and its promise is on disk.
     Yes {
-        /// The cluster promised.
+        /// The cluster id of the accepted proposal.
         cluster: ClusterId,
         /// How many servers may exist, as far as this server knows (rule 5).
         electorate: u64,
     },
     /// The server declines a `Prepare`.
     No {
-        /// The cluster asked about.
+        /// The cluster id of the declined proposal.
         cluster: ClusterId,
         /// Why the server declined.
         why: No,
     },
 }
 
-/// Why a server does not promise (rule 7).
+/// Why a server declines a [`Message::Prepare`] (rule 7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum No {
     /// The proposal is malformed.
     #[error("the proposal is malformed")]
     Malformed,
-    /// This proposal or a later one of the same proposer is over.
+    /// This proposal, or a later round from the same proposer, was already aborted.
     #[error("the proposal is over")]
     Over,
-    /// The server promised this proposal and then refused it, because the proposer went silent.
+    /// The server promised this proposal but later refused it, because the proposer stopped
+    /// responding.
     #[error("it refused the proposal, because the proposer was silent")]
     Refused,
-    /// The server is bound to another proposal.
+    /// The server is taking part in another proposal.
     #[error("it is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// The server is already in a cluster.
@@ -125,13 +126,13 @@ pub enum No {
     /// The proposal pairs this server's node id with another raft id, or the reverse.
     #[error("its raft id and node id do not match the proposal")]
     OtherDisk,
-    /// The server has raft data but no ledger.
+    /// The server has raft data, but no record of which cluster the data belongs to.
     #[error("it has raft data but no record of its cluster")]
     LedgerLost,
-    /// The server's ledger cannot record another proposer.
+    /// The server has reached the limit on the number of proposers that it records on disk.
     #[error("it remembers too many proposers")]
     Full,
-    /// Gossip has not told the server of the proposer yet.
+    /// The proposer is not in the server's gossip member list yet.
     #[error("it does not know the proposer")]
     Stranger,
 }

@@ -1,9 +1,9 @@
 //! The bootstrap protocol: whether this server creates a new cluster, with which servers, and if
 //! not, why. The code calls one attempt a *founding*.
 //!
-//! Pure: no I/O, no clock, no randomness, no logging. Rule numbers in this module refer to [Why
-//! there is only one cluster](crate::docs::one_cluster). `tests/model/bootstrap` searches this very
-//! code for a way to break them.
+//! This module uses no I/O, clock, randomness or logging; its caller, the *driver*, provides those.
+//! Rule numbers refer to [Why there is only one cluster](crate::docs::one_cluster). The model
+//! checker in `tests/model/bootstrap` runs this code to search for violations.
 //!
 //! # The problem
 //!
@@ -36,8 +36,9 @@
 //!      |                                              write Member(P), join
 //! ```
 //!
-//! A member's no, or a timeout, aborts the proposal: `Over(P)` releases the servers that promised.
-//! These are the ledger's states, and the submodules that make each transition:
+//! If a member declines or the proposal times out, the proposer aborts it and sends `Over(P)` to
+//! release the servers that promised. Each server persists its state in a [`Ledger`]. These are the
+//! states, and the submodules that make each transition:
 //!
 //! ```text
 //!             tally          tally            decide (raft committed)
@@ -65,22 +66,23 @@
 //!   committed elsewhere, which is impossible once refusals leave no quorum.
 //! - `initialize` is called on one server, with the set that was promised
 //!   ([`Decision::Initialize`]).
-//! - A server that is in a cluster, or heard of one, neither promises nor proposes (rule 1), and a
-//!   silent server never counts as blank (rule 4).
+//! - A server that is in a cluster, or knows of one, neither promises nor proposes (rule 1), and a
+//!   server that does not respond never counts as blank (rule 4).
 //!
 //! # Why a cluster forms eventually
 //!
-//! A promise ends when the proposer says that the proposal is over: unprompted, when asked, or by
-//! making its next proposal ([`Ballot`]). If the proposer is silent, the members end the proposal
-//! themselves, or complete it if one of them has received a raft message. If servers are lost
-//! permanently at a point where neither is possible, [`Waiting::Blocked`] names them, and
-//! [`Ledger::abandoned`] is the operator's way out.
+//! A promise is released when the proposer reports that the proposal is over: by sending `Over`, in
+//! response to a query, or by making its next proposal ([`Ballot`]). If the proposer does not
+//! respond, the members abort the proposal themselves, or complete it if one of them has received a
+//! raft message. If servers are lost permanently at a point where neither is possible,
+//! [`Waiting::Blocked`] names them, and an operator can give up the proposal
+//! ([`Ledger::abandoned`]).
 //!
 //! # What it does not do
 //!
 //! Servers that know of disjoint sets of servers create two clusters; no protocol without an
-//! arbiter can prevent that. And `-bootstrap` creates a cluster without consent, because the
-//! operator said so.
+//! arbiter can prevent that. Also, `-bootstrap` creates a cluster without the consent of other
+//! servers, because the operator explicitly requested it.
 //!
 //! # What the driver must do
 //!
@@ -88,12 +90,12 @@
 //!    message. If the ledger is missing, the old raft id must not be reused.
 //! 2. Use a single writer. Decide only on the ledger that is on disk, and sync the next ledger
 //!    before any answer, message or raft call that depends on it.
-//! 3. Call [`decide()`] after every change of the facts and carry out what it says. Begin a
-//!    [`Tally`] on [`Decision::Propose`], send [`Message::Prepare`] to [`Tally::asked`], and ask
-//!    for the verdict after every answer. After an abort send [`Message::Over`] and back off with
-//!    jitter.
-//! 4. Answer [`Message`]s by [`answer()`], and pass raft messages through [`admit`], in an envelope
-//!    that says [`Ledger::raft_cluster`] and whether there is a [`Ledger::cluster`].
+//! 3. Call [`decide()`] whenever the [`View`] changes, and carry out the decision. On
+//!    [`Decision::Propose`], begin a [`Tally`], send [`Message::Prepare`] to [`Tally::asked`], and
+//!    check the verdict after every response. After an abort, send [`Message::Over`] and back off
+//!    with jitter.
+//! 4. Handle [`Message`]s with [`answer()`], and pass raft messages through [`admit`]. Their
+//!    envelope must carry [`Ledger::raft_cluster`] and whether [`Ledger::cluster`] is set.
 //! 5. Set [`View::is_overdue`] only after more than a proposal's time limit. From then on, ask the
 //!    members again about once a second, by clearing [`View::fates`].
 

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{ClusterId, NodeId, NodeName, RaftId};
 
-/// The most members that a proposal may name. Real clusters have at most about nine voters; the
-/// limit keeps a peer from making this server store an arbitrarily long list.
+/// Maximum number of members in a proposal. Real clusters have at most about nine voters; the limit
+/// keeps a peer from making this server store an arbitrarily long list.
 pub const MEMBERS_MAX: usize = 64;
 
 /// A server's ids and address.
@@ -19,15 +19,15 @@ pub const MEMBERS_MAX: usize = 64;
 pub struct Server {
     /// The agent's node id. Proposers and members are chosen in the order of node ids.
     pub node_id: NodeId,
-    /// The raft node. The id belongs to the data directory, so a wiped server gets a new id.
+    /// The raft id. It is stored in the data directory, so a wiped server gets a new id.
     pub raft_id: RaftId,
     /// The node name.
     pub name: NodeName,
-    /// Where the server answers requests and raft messages.
+    /// The address for RPC requests and raft messages.
     pub rpc_addr: SocketAddr,
 }
 
-/// Numbers the proposals of one proposer.
+/// Identifies a proposal by its proposer and round number.
 ///
 /// A proposer begins round `r + 1` only after round `r` is over, so one number per proposer
 /// identifies all its finished proposals, and the ledger stays small.
@@ -39,15 +39,16 @@ pub struct Ballot {
     pub round: u64,
 }
 
-/// One attempt to create a cluster (rule 6). It is sent to all blank servers and never changes.
+/// One attempt to create a cluster (rule 6). It is immutable, and is sent to all
+/// [blank](super::Standing::Blank) servers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
     /// The id of the new cluster, unique to this proposal.
     pub cluster: ClusterId,
     /// The proposer and its round number.
     pub ballot: Ballot,
-    /// The first voters, in ascending order of node id: exactly as many as are expected, the
-    /// proposer among them.
+    /// The initial voters, including the proposer, in ascending order of node id. There are exactly
+    /// `bootstrap_expect` of them, or one with `-bootstrap`.
     pub members: Vec<Server>,
 }
 
@@ -90,7 +91,8 @@ impl Proposal {
         self.members.len() / 2 + 1
     }
 
-    /// How many refusals leave no majority (rule 9): the members less a quorum, plus one.
+    /// Minimum number of members that must refuse the proposal to make a quorum impossible
+    /// (rule 9), for example two of three.
     pub const fn blocking(&self) -> usize {
         self.members.len().saturating_sub(self.quorum()) + 1
     }

@@ -1,8 +1,8 @@
 //! The proposer's side: counts promises and decides when the cluster may be created.
 //!
-//! Implements [rules 6 and 8](crate::docs::one_cluster). A tally lives in memory only: after a
-//! restart the proposal is over (`Ledger::restarted`). It knows no clock; the driver says when time
-//! is up.
+//! Implements [rules 6 and 8](crate::docs::one_cluster). A tally is held only in memory, so a
+//! restart aborts the proposal (`Ledger::restarted`). The driver keeps the time and calls
+//! `Tally::time_out`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::types::{ClusterId, NodeName, RaftId};
 use super::view::length;
 use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat, Server, View};
 
-/// The answers to one proposal.
+/// The responses collected for one proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Tally {
     proposal: Proposal,
@@ -24,21 +24,20 @@ pub struct Tally {
 /// The state of a proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Verdict {
-    /// Answers are missing.
+    /// More responses are needed.
     Pending,
     /// Rule 8: the proposal succeeded. Write and sync this ledger; the next decision is then
     /// `Initialize`.
     Found(Ledger),
-    /// The proposal failed. Write and sync this ledger, tell all asked servers that the ballot is
-    /// over, and back off with jitter before the next proposal.
+    /// The proposal failed. Write and sync this ledger, send `Over` to all servers that were sent
+    /// `Prepare`, and back off with jitter before the next proposal.
     Abort {
-        /// The next ledger.
+        /// The bootstrap state to persist.
         ledger: Ledger,
         /// The cause.
         why: Aborted,
     },
-    /// The ledger no longer holds the proposal (it was told that it is over, or the operator gave
-    /// it up): drop the tally.
+    /// The proposal was already ended by an `Over` message or by an operator. Drop the tally.
     Gone,
 }
 
@@ -48,23 +47,23 @@ pub enum Aborted {
     /// An existing cluster was discovered.
     #[error("cluster {0} exists")]
     Heard(ClusterId),
-    /// A member said no.
+    /// A proposed member declined.
     #[error("{name} declined: {why}")]
     Declined {
         /// The member.
         name: NodeName,
-        /// Its reason.
+        /// Why the member declined.
         why: No,
     },
     /// Too few of the servers that may exist have consented.
     #[error("{yes} of {electorate} possible servers consented, which is too few")]
     TooFew {
-        /// How many said yes, the proposer included.
+        /// Number of servers that consented, including the proposer.
         yes: u64,
-        /// How many servers may exist, according to those that said yes.
+        /// How many servers may exist, according to the servers that consented.
         electorate: u64,
     },
-    /// Time was up.
+    /// The proposal timed out.
     #[error("{} of the servers asked did not answer in time", silent.len())]
     TimedOut {
         /// The servers that did not answer.
@@ -73,8 +72,9 @@ pub enum Aborted {
 }
 
 impl Tally {
-    /// Begins a proposal: gives the ledger to write, synced, before [`Message::Prepare`] is sent
-    /// to the draft's servers. `None` if the ledger is not blank any more: decide again.
+    /// Begins a proposal. The returned ledger must be synced to disk before [`Message::Prepare`] is
+    /// sent to the draft's servers. Returns `None` if this server has entered another proposal or a
+    /// cluster since the draft was made; the driver must then decide again.
     ///
     /// [`Message::Prepare`]: super::Message::Prepare
     pub fn begin(view: &View, draft: Draft, cluster: ClusterId) -> Option<(Ledger, Self)> {
@@ -97,13 +97,14 @@ impl Tally {
         &self.proposal
     }
 
-    /// The servers to ask, excluding this server.
+    /// The servers to send `Prepare` to, excluding this server.
     pub fn asked(&self) -> &[Server] {
         &self.asked
     }
 
-    /// Records an answer to this proposal from a server that was asked; ignores any other. A server
-    /// may answer yes and then no, if it promised and later refused. Both are kept.
+    /// Records a response to this proposal's `Prepare`. Ignores other responses and unexpected
+    /// senders. A server that promises and later refuses may send both `Yes` and `No`; both are
+    /// kept.
     pub fn hear(&mut self, answer: &Answer) {
         if !self.asked.iter().any(|s| s.raft_id == answer.from) {
             return;
@@ -184,15 +185,15 @@ impl Tally {
         all_members && view.is_enough(self.consent(), self.electorate(view))
     }
 
-    /// Counts the proposer and every server that said yes and never no.
+    /// Counts the proposer and every server that promised and has not also declined.
     fn consent(&self) -> u64 {
         let yes = self.yes.keys().filter(|from| !self.no.contains_key(from));
         length(yes.count()).saturating_add(1)
     }
 
     /// How many servers may exist: the highest count among the consenting servers, so that a
-    /// proposer with a partial view cannot overrule better-informed servers. `open` and
-    /// `-bootstrap` use only this server's count (rules 5 and 10).
+    /// proposer with a partial view cannot overrule better-informed servers. With [`Safety::Open`]
+    /// or `-bootstrap`, only this server's count is used (rules 5 and 10).
     fn electorate(&self, view: &View) -> u64 {
         let own = view.electorate();
         let asks_nobody =

@@ -1,8 +1,8 @@
-//! What one server knows when it decides: facts, each with where it comes from.
+//! A server's knowledge of itself and its peers: the input of every bootstrap decision.
 //!
-//! The driver fills a view from gossip, from the answers of servers and from the join sources, and
-//! drops answers that have become old (sets them back to [`Contact::Unasked`]). [Rules 1, 4 and
-//! 5](crate::docs::one_cluster) say what counts.
+//! The driver builds a view from gossip, other servers' responses and the join sources. It resets
+//! stale responses to [`Contact::Unasked`]. [Rules 1, 4 and 5](crate::docs::one_cluster) define how
+//! this information is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,27 +13,29 @@ use crate::types::{Address, ClusterId, MemberStatus, NodeId, RaftId};
 
 use super::{Fate, Ledger, Seat, Server, Standing};
 
-/// Everything a decision looks at.
+/// All inputs of a bootstrap decision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct View {
     /// This server.
     pub own: Own,
-    /// This server's ledger, as it is on disk.
+    /// This server's bootstrap state, as it is on disk.
     pub ledger: Ledger,
-    /// Every other server of the datacenter that gossip knows, whatever its status; a whole
-    /// member list, never a part of one (rule 0). Does not hold this server.
+    /// Every other server of the datacenter that gossip knows, whatever its status. Must come from
+    /// one complete member list, never from a partly merged list (rule 0).
     pub peers: BTreeMap<NodeId, Peer>,
     /// Addresses listed by join sources that have not been reached, whether tried or not (rule 5).
     /// Excludes this server's own.
     pub unreached: BTreeSet<Address>,
-    /// Sources that have not given a complete answer yet; each counts as one address (rule 5).
+    /// Join sources that have not returned a complete result yet. Each counts as one unreached
+    /// address (rule 5).
     pub open_sources: BTreeSet<String>,
-    /// Clusters whose agents were in direct contact with this server. Includes agents that are not
-    /// in its member list, because it is still waiting for its own join sources or one side refused
-    /// the other.
+    /// Clusters whose agents have been in direct contact with this server. Such an agent may be
+    /// missing from the member list, because this server is still waiting for its own join sources,
+    /// or because one side refused the other.
     pub called: BTreeSet<ClusterId>,
-    /// What the members said about the proposal in the ledger: no entry while not asked, `None`
-    /// after silence or an answer with another raft id. Empty when nothing binds the server.
+    /// The status that each member reported for this server's unresolved proposal. A member has no
+    /// entry until it is queried, and `None` if it did not respond or responded with another raft
+    /// id. Empty if there is no unresolved proposal.
     pub fates: BTreeMap<RaftId, Option<Fate>>,
     /// The proposal in the ledger has been unresolved for longer than the driver's timeout, which
     /// exceeds a proposer's time limit (rule 9).
@@ -49,7 +51,7 @@ pub struct Own {
     pub expectation: Expectation,
     /// How this server counts servers that have not answered.
     pub safety: Safety,
-    /// What raft holds on this disk.
+    /// The raft state on this server's disk.
     pub raft: Raft,
 }
 
@@ -62,7 +64,7 @@ pub struct Peer {
     pub expectation: Expectation,
     /// The cluster that the server announced through gossip.
     pub announced: Option<ClusterId>,
-    /// Whether gossip sees the server.
+    /// The server's status in gossip.
     pub status: MemberStatus,
     /// Whether the server answers on the server port.
     pub contact: Contact,
@@ -70,21 +72,22 @@ pub struct Peer {
     pub last_said: Option<Standing>,
 }
 
-/// Whether a server answered when it was last asked.
+/// The outcome of the latest query for a server's bootstrap state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Contact {
-    /// The server has not been asked, or too long ago.
+    /// The server has not been queried, or the result is stale.
     Unasked,
-    /// The server gave no answer. Its state is unknown, and must not be taken for blank.
+    /// The server did not respond. Its state is unknown, so it may be in a cluster.
     Silent,
-    /// The server answered, so `last_said` is current.
+    /// The server responded, so [`Peer::last_said`] is current.
     Answered,
 }
 
 /// A server's bootstrap setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Expectation {
-    /// None: the server never proposes, and waits to be included or added (rule 3).
+    /// No setting. The server never proposes, and waits to be included in a proposal or added to a
+    /// cluster (rule 3).
     #[default]
     Nothing,
     /// `bootstrap_expect`: create a cluster of this many servers, itself included; 1 to
@@ -106,7 +109,7 @@ pub enum Safety {
     Open,
 }
 
-/// What raft holds on this disk.
+/// How much raft state this server has on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Raft {
     /// No log and no vote.
@@ -119,9 +122,9 @@ pub enum Raft {
 }
 
 impl View {
-    /// The clusters known to have committed. The value is `true` if a member of the cluster
-    /// reported it (by announcement or answer, now or as recorded in the ledger), and `false` for
-    /// any other report.
+    /// The clusters known to have committed. The value is `true` if one of the cluster's own
+    /// members reported it, in a gossip announcement or a response, either now or earlier as
+    /// recorded in the [`Ledger`]. It is `false` for any other report.
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -175,7 +178,8 @@ impl View {
             .filter(|peer| peer.status == MemberStatus::Alive)
     }
 
-    /// A server of a proposal as gossip shows it now: it may have moved since.
+    /// Returns a proposal's member as gossip currently lists it, because its address may have
+    /// changed since the proposal was made.
     pub(super) fn present(&self, server: &Server) -> Server {
         let peer = self.peers.get(&server.node_id);
         peer.map(|peer| &peer.server)
@@ -184,7 +188,7 @@ impl View {
             .clone()
     }
 
-    /// The other live servers that have just reported themselves blank.
+    /// The other live servers that currently report [`Standing::Blank`].
     pub fn blank(&self) -> impl Iterator<Item = &Peer> {
         self.alive()
             .filter(|peer| peer.standing() == Some(Standing::Blank))
@@ -205,7 +209,8 @@ impl View {
         length(1 + peers + unheard)
     }
 
-    /// How many servers say now that they are blank, this one included.
+    /// Number of servers that could promise now: this server and those that report
+    /// [`Standing::Blank`].
     pub(super) fn consent(&self) -> u64 {
         length(self.blank().count() + 1)
     }
@@ -219,10 +224,10 @@ impl View {
         }
     }
 
-    /// Whether a server counts among those that may exist. By default a failed server that last
-    /// reported itself blank does not, so that a server that died early cannot block the bootstrap.
-    /// With `strict` it counts, because it may only be partitioned. A server that left counts only
-    /// if it was bound to a proposal.
+    /// Whether a peer counts towards the servers that may exist. By default, a failed server that
+    /// last reported [`Standing::Blank`] does not count, so that a server that died early cannot
+    /// block the bootstrap. With [`Safety::Strict`] it counts, because it may only be partitioned.
+    /// A server that left counts only if it was taking part in a proposal.
     pub(super) fn counts(&self, peer: &Peer) -> bool {
         match peer.status {
             MemberStatus::Alive => true,

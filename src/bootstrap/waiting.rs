@@ -8,15 +8,15 @@ use crate::types::{Address, ClusterId, NodeName, Reason};
 
 use super::Expectation;
 
-/// How many names a message lists; the rest are only counted.
+/// Maximum number of names listed in a message. The rest appear as "N more".
 const NAMES_SHOWN: usize = 8;
 
-/// The reason of a wait.
+/// Why a server is waiting instead of bootstrapping.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Waiting {
     /// This server has neither `bootstrap_expect` nor `-bootstrap` (rule 3).
     NotAsked,
-    /// Raft data is there, but not the record of the cluster it belongs to.
+    /// The server has raft data, but no record of which cluster the data belongs to.
     LedgerLost,
     /// More than one cluster is known.
     Ambiguous {
@@ -34,16 +34,16 @@ pub enum Waiting {
     UnknownPeers {
         /// Servers that gossip knows and that did not answer.
         silent: Vec<NodeName>,
-        /// Addresses that were listed and not reached.
+        /// Addresses from join sources that have not been reached.
         unreached: Vec<Address>,
-        /// Sources without a complete answer.
+        /// Join sources that have not returned a complete result.
         sources: Vec<String>,
     },
-    /// Too few blank servers are here (rule 2).
+    /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2).
     Servers {
-        /// Names of the blank servers, including this server.
+        /// Names of the available servers, including this server.
         here: Vec<NodeName>,
-        /// How many are needed.
+        /// The number of servers required.
         expect: u32,
     },
     /// Another server is about to propose (rule 6).
@@ -58,7 +58,7 @@ pub enum Waiting {
         /// The proposer, if known.
         proposer: Option<NodeName>,
     },
-    /// The remaining members can neither complete nor end a proposal (rule 9).
+    /// The reachable members can neither complete nor abort a proposal (rule 9).
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,
@@ -68,7 +68,7 @@ pub enum Waiting {
 }
 
 impl Waiting {
-    /// The reason that it stands for.
+    /// The [`Reason`] reported to operators for this state.
     pub const fn reason(&self) -> Reason {
         match self {
             Self::NotAsked => Reason::FoundNotAsked,
@@ -189,7 +189,7 @@ fn texts<T: fmt::Display>(items: &[T]) -> Vec<String> {
     items.iter().map(ToString::to_string).collect()
 }
 
-/// Writes the first few of a list, and how many more there are.
+/// Joins the first `NAMES_SHOWN` items with commas, followed by "N more" for the rest.
 fn list<T: fmt::Display>(items: &[T]) -> String {
     let mut shown: Vec<String> = items
         .iter()

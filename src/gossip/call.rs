@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use super::identity::Identity;
 use crate::types::NodeId;
 
-/// A push/pull to carry out.
+/// An outgoing push/pull (an exchange of member lists over TCP) for the driver to perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
     /// A push/pull with any agent at this address.
     Exchange(SocketAddr),
-    /// A push/pull with this member, and not with another agent that has its address now.
+    /// A push/pull with this specific member. Fails if another agent now has the address.
     ExchangeWith(SocketAddr, NodeId),
     /// A push/pull with a suspected member, to find out whether it is alive.
     CheckSuspect(Identity),
@@ -18,7 +18,7 @@ pub(crate) enum Call {
     CheckHome(SocketAddr, NodeId),
 }
 
-/// The agent that answered a push/pull.
+/// The agent at the other end of a push/pull.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Partner {
     /// Another member; lists were exchanged.
@@ -27,14 +27,17 @@ pub(crate) enum Partner {
     Own,
 }
 
-/// Agents to call at the next tick. Only the latest of each kind is kept, so that a flood of
-/// datagrams does not become a flood of connections.
+/// Agents to start a push/pull with at the next tick. Only the latest agent of each kind is kept,
+/// so that a flood of datagrams does not become a flood of connections.
 #[derive(Debug, Default)]
 pub(crate) struct FollowUps {
-    /// The sender of a datagram that is not in the list: its announcement was missed.
+    /// An agent that sent a datagram but is not in the member list, because its announcement was
+    /// missed.
     pub(crate) unknown: Option<SocketAddr>,
-    /// An agent of another cluster, or with this agent's node id: both sides should report it.
+    /// An agent from another cluster, or with this agent's node id. The push/pull lets both sides
+    /// report the conflict.
     pub(crate) conflicting: Option<SocketAddr>,
-    /// The member that has this agent's name: both sides should report the conflict.
+    /// A member with the same name as this agent. The push/pull lets both sides report the
+    /// conflict.
     pub(crate) same_name: Option<(SocketAddr, NodeId)>,
 }

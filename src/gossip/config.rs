@@ -1,4 +1,4 @@
-//! The settings of gossip.
+//! Gossip configuration.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::types::{Announcement, NodeId};
 /// The interval of periodic work.
 pub(super) const TICK: Duration = Duration::from_secs(1);
 
-/// What gossip needs to start.
+/// The configuration for starting gossip.
 #[derive(Debug, Clone)]
 pub struct GossipConfig {
-    /// The computer to listen on and to dial from.
+    /// The host, real or simulated, that provides the sockets.
     pub host: Arc<dyn Host>,
     /// Where to listen, over UDP and TCP; port 8301 by default in the agent. Port 0 takes any
     /// port that is free for both.
@@ -28,14 +28,15 @@ pub struct GossipConfig {
     /// The addresses of members before this agent restarted. If one of them appears at another
     /// address, its old address is checked first.
     pub homes: Vec<(NodeId, SocketAddr)>,
-    /// Whether a blank agent defers callers from a cluster until
-    /// [`Gossip::open`](super::Gossip::open), so that its own join sources come first.
+    /// If set, an agent without a cluster id defers incoming joins from cluster members until
+    /// [`Gossip::open`](super::Gossip::open), so that its own join sources take priority.
     pub is_reserved: bool,
     /// Intervals and timeouts.
     pub tuning: Tuning,
 }
 
-/// What the agent sets in addition to [`GossipConfig`], whose list of public fields is fixed.
+/// Additional settings. They are separate from [`GossipConfig`] because adding a field to that
+/// struct would break the public API.
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     /// `encrypt_verify_incoming = false`.
@@ -43,15 +44,15 @@ pub(crate) struct Options {
     /// `encrypt_verify_outgoing = false`.
     pub(crate) sends_unencrypted: bool,
     pub(crate) disable_coordinates: bool,
-    /// The keyring that chose [`GossipConfig::keys`].
+    /// The keyring that [`GossipConfig::keys`] came from.
     pub(crate) keyring: Keyring,
 }
 
 /// The intervals and timeouts of the protocol. The defaults are for a local network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tuning {
-    /// How often one member is probed. Default 1 s (memberlist's `ProbeInterval`). Smaller finds
-    /// failures sooner and costs two datagrams per probe.
+    /// The interval between probes of a random member. Default 1 s (memberlist's `ProbeInterval`).
+    /// A shorter interval detects failures sooner; each probe costs two datagrams.
     pub probe_period: Duration,
     /// How long a direct probe may take before others are asked to probe too; shorter than the
     /// period. Default 500 ms (memberlist's `ProbeTimeout`).
@@ -60,18 +61,19 @@ pub struct Tuning {
     /// and while this agent is overloaded. Default 2 s: half of memberlist's, because the suspect
     /// is also pinged and checked over TCP.
     pub suspicion: Duration,
-    /// The timeout of one check over TCP. Default 1 s.
+    /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,
-    /// The suspicion timeout for a member that accepts connections but does not answer. Default 7
-    /// s: a process survives a pause of 5 s, and one that hangs has failed within 10 s.
+    /// The suspicion timeout for a member that accepts connections but does not respond. The
+    /// default of 7 s tolerates a process that stalls for 5 s, yet detects a hung process within
+    /// 10 s.
     pub hung: Duration,
-    /// How often the whole list is exchanged with a random member, in a pool of up to 32; grows
-    /// with the logarithm of the size. Default 30 s (memberlist's `PushPullInterval`).
+    /// How often the whole member list is exchanged with a random member. Above 32 members, the
+    /// interval grows with the logarithm of the cluster size. Default 30 s (memberlist's
+    /// `PushPullInterval`).
     pub push_pull: Duration,
     /// How long a failed member stays in the list. Default 72 h (Consul's `reconnect_timeout`).
     pub failed_kept: Duration,
-    /// How long a join of one address may take, all steps together. Default 10 s (memberlist's
-    /// `TCPTimeout`).
+    /// The total timeout for joining one address. Default 10 s (memberlist's `TCPTimeout`).
     pub join_deadline: Duration,
 }
 

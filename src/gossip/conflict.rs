@@ -1,7 +1,8 @@
 //! Why a member is refused.
 //!
-//! The rules in `table` find a conflict, a push/pull carries it to the other side, and the agent
-//! reports it as the reason why it cannot join. The texts are Consul's where it has one.
+//! The rules in `table` detect a conflict, the push/pull response carries it to the refused agent,
+//! and that agent reports it as the reason why it cannot join. Error messages match Consul's where
+//! an equivalent exists.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -16,7 +17,7 @@ use crate::types::{Announcement, ClusterId, Datacenter, NodeId, NodeName, Reason
 pub enum ConflictKind {
     /// The two members belong to different clusters.
     Cluster,
-    /// This agent is blank, and its list already holds a member of another cluster.
+    /// An agent has no cluster id yet, but already knows a member of a different cluster.
     AmbiguousCluster,
     /// Two live agents have the same node id.
     NodeId,
@@ -47,7 +48,7 @@ impl ConflictKind {
 /// One side of a conflict, as far as it is known.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
-    /// Where the agent's gossip listens, or where the datagram came from.
+    /// The agent's gossip address, or the source address of its datagram.
     pub addr: SocketAddr,
     /// The agent's node id; unknown when only a datagram was seen.
     pub node_id: Option<NodeId>,
@@ -55,14 +56,14 @@ pub struct Party {
     pub name: Option<NodeName>,
     /// The agent's datacenter; unknown when only a datagram was seen.
     pub datacenter: Option<Datacenter>,
-    /// The agent's cluster; none while it is blank, or when only a datagram's tag was seen.
+    /// The agent's cluster id; `None` if it has no cluster yet, or if only a datagram was seen.
     pub cluster: Option<ClusterId>,
     /// The generation of the agent's process; unknown when only a datagram was seen.
     pub generation: Option<u64>,
 }
 
 impl Party {
-    /// An agent of which only the address is known.
+    /// A party for which only the address is known.
     pub(crate) const fn unknown(addr: SocketAddr) -> Self {
         Self {
             addr,
@@ -74,7 +75,7 @@ impl Party {
         }
     }
 
-    /// The name, if it is known, and the address.
+    /// Formats the party as `'name' at address`, omitting the name if it is unknown.
     fn placed(&self) -> String {
         match &self.name {
             Some(name) => format!("'{name}' at {}", self.addr),
@@ -115,10 +116,10 @@ pub enum RefusedBy {
     Third,
 }
 
-/// A refusal and its two parties.
+/// A conflict between two agents that caused one of them to be refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
-    /// What they disagree about.
+    /// What the two agents disagree about.
     pub kind: ConflictKind,
     /// The agent that found the conflict, or the member it already had in its list.
     pub ours: Party,
@@ -132,7 +133,8 @@ pub struct Conflict {
 }
 
 impl Conflict {
-    /// The conflict from the view of the refused agent, which the sender called `theirs`.
+    /// Converts a received conflict to the refused agent's point of view, swapping `ours` and
+    /// `theirs`.
     pub(crate) fn seen_from_the_refused(self) -> Self {
         Self {
             kind: self.kind,
@@ -147,7 +149,8 @@ impl Conflict {
         }
     }
 
-    /// Whether both have the same kind and parties. An unknown node id matches any node id.
+    /// Whether two conflicts have the same kind and parties. An unknown node id matches any node
+    /// id.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let key = |c: &Self| (c.kind, c.ours.addr, c.theirs.addr);
         let (mine, theirs) = (self.theirs.node_id, other.theirs.node_id);
@@ -188,7 +191,7 @@ impl Conflict {
         }
     }
 
-    /// Consul's text, and the node ids that tell the two members apart.
+    /// Writes Consul's name conflict message, followed by the node ids of the two members.
     fn fmt_names(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.theirs.name.as_ref().map_or("", NodeName::as_str);
         let (mine, theirs) = (self.ours.addr, self.theirs.addr);
@@ -214,7 +217,7 @@ impl Conflict {
     }
 }
 
-/// Consul's text, extended by names, addresses and clusters.
+/// Uses Consul's messages, extended with names, addresses and cluster ids.
 impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {

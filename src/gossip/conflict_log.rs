@@ -6,26 +6,27 @@ use tokio::time::Instant;
 
 use super::conflict::{Conflict, RefusedBy};
 
-/// How many conflicts are remembered. The least recently seen one is dropped first.
+/// Maximum number of conflicts kept. The least recently seen conflict is evicted first.
 const REMEMBERED_MAX: usize = 16;
 
-/// How often a continuing conflict is published again, so that the agent's reason stays current.
+/// How often a recurring conflict is republished, so that the status reported by the agent stays
+/// current.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A conflict and how often it came up.
+/// A conflict, with when and how often it occurred.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenConflict {
     /// The conflict.
     pub conflict: Conflict,
-    /// When it was first seen with its current `refused_by`.
+    /// When the conflict was first seen with its current `refused_by`.
     pub first_seen: Instant,
-    /// When it came up last.
+    /// When the conflict last occurred.
     pub last_seen: Instant,
-    /// How often it came up.
+    /// How many times the conflict occurred.
     pub count: u64,
 }
 
-/// The last conflicts, one entry per disagreement.
+/// The most recent conflicts. Repeats of a conflict share one entry.
 #[derive(Debug, Default)]
 pub(crate) struct ConflictLog {
     seen: Vec<SeenConflict>,
@@ -34,7 +35,8 @@ pub(crate) struct ConflictLog {
 }
 
 impl ConflictLog {
-    /// Records a conflict. Returns it with the other party's name, if an earlier one had it.
+    /// Records a conflict and returns it. If the other party is known only by address, its details
+    /// are filled in from an earlier occurrence where possible.
     pub(crate) fn note(&mut self, conflict: Conflict, now: Instant) -> Conflict {
         let known = self.seen.iter().position(|s| s.conflict.is_same(&conflict));
         let mut seen = match known {
@@ -77,7 +79,8 @@ impl ConflictLog {
         same.any(|s| s.conflict.is_named())
     }
 
-    /// The list, if it is due: at once after a new conflict, otherwise once a second.
+    /// Returns the conflicts if they should be published now: immediately after a new conflict,
+    /// otherwise at most once a second.
     pub(crate) fn publish(&mut self, now: Instant) -> Option<Vec<SeenConflict>> {
         let is_soon = self
             .published

@@ -1,51 +1,53 @@
-//! What gossip counts, for `info` and for metrics.
+//! Gossip statistics, for `quorate info` and metrics.
 
 use super::table::List;
 use crate::types::MemberStatus;
 
-/// Gauges and counters. Counters start with the agent.
+/// Gauges and counters. The counters are reset when the agent restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counters {
-    /// Members in the list, this agent included, failed and left ones too.
+    /// Number of members, including this agent and members that failed or left.
     pub members: usize,
     /// Members that failed.
     pub failed: usize,
     /// Members that left.
     pub left: usize,
-    /// Lifeguard's local health, from how late timers fire: 0 is healthy, 8 is the worst.
+    /// The local health score (from the Lifeguard extension of SWIM), based on how late timers
+    /// fire: 0 is healthy, 8 is the worst.
     pub health_score: u8,
-    /// This agent is blank and has met two clusters: it joins neither, and sends no datagrams.
+    /// This agent has no cluster id and has found two clusters, so it joins neither and sends no
+    /// datagrams.
     pub is_torn: bool,
-    /// Whether a key is set.
+    /// Whether a gossip encryption key is set.
     pub encrypted: bool,
-    /// News and membership updates that are still being retransmitted.
+    /// Broadcasts and membership updates that are still being retransmitted.
     pub queued: usize,
-    /// Datagrams that came in.
+    /// Datagrams received.
     pub datagrams_received: u64,
-    /// Datagrams that went out.
+    /// Datagrams sent.
     pub datagrams_sent: u64,
     /// Datagrams that could not be sent.
     pub datagrams_unsent: u64,
-    /// Datagrams and streams that were not of this protocol, or malformed.
+    /// Datagrams and streams rejected as malformed or as belonging to another protocol.
     pub turned_malformed: u64,
     /// Messages that were refused because the encryption keys of the two agents do not match.
     pub turned_key: u64,
     /// Messages that were decrypted with a key other than the primary one.
     pub opened_by_accepted_key: u64,
-    /// Datagrams and streams from another cluster.
+    /// Datagrams and streams rejected because they came from another cluster.
     pub turned_cluster: u64,
     /// Push/pulls that were refused because of a duplicate node id or name.
     pub turned_duplicate: u64,
     /// Datagrams whose sender is not in the member list.
     pub turned_stranger: u64,
-    /// Push/pulls that merged a list, asked for by either side.
+    /// Successful push/pulls, incoming and outgoing.
     pub exchanges: u64,
     /// Push/pulls that failed.
     pub exchanges_failed: u64,
 }
 
 impl Counters {
-    /// These counters with the numbers of members in a list.
+    /// Returns these counters with the member counts filled in from `list`.
     pub(super) fn with_members(self, list: &List) -> Self {
         let count = |status| list.visible().filter(|it| it.status() == status).count();
         Self {

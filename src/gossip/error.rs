@@ -1,4 +1,5 @@
-//! The errors of gossip. A failed join has merged nothing, and a failed start holds no port.
+//! Gossip errors. A failed join leaves no member list merged, and a failed start leaves no port
+//! bound.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,11 +7,11 @@ use std::net::SocketAddr;
 use super::conflict::Conflict;
 use super::key::Fingerprint;
 
-/// An error of gossip.
+/// An error from a gossip operation.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GossipError {
-    /// The address cannot be listened on.
+    /// The gossip address could not be bound.
     #[error(
         "listening for gossip over {protocol} at {addr}: stop whatever uses that address, or \
          choose another one by `bind_addr` and `ports.serf_lan`"
@@ -23,7 +24,7 @@ pub enum GossipError {
         /// The I/O error.
         source: io::Error,
     },
-    /// Others could not reach this agent at the address that it would tell them.
+    /// Other agents cannot connect to the advertised address, such as `0.0.0.0`.
     #[error(
         "advertising {addr}: other agents cannot connect to this address; set `advertise_addr`"
     )]
@@ -31,15 +32,15 @@ pub enum GossipError {
         /// The address.
         addr: SocketAddr,
     },
-    /// The announcement does not fit a datagram. The previous one stays in force.
+    /// The announcement is too large for a datagram. The previous announcement remains in effect.
     #[error("announcing {bytes} bytes about this agent, of which {max} fit a datagram")]
     Large {
         /// Size of the announcement, in bytes.
         bytes: usize,
-        /// The largest size, in bytes.
+        /// The maximum size, in bytes.
         max: usize,
     },
-    /// No stream to the address could be opened.
+    /// The TCP connection could not be established.
     #[error("dial tcp {addr}")]
     Connect {
         /// The address.
@@ -55,13 +56,13 @@ pub enum GossipError {
         /// The step, such as `connecting to`.
         step: &'static str,
     },
-    /// Another agent has the address of the member that was called.
+    /// A different agent now listens at the intended member's address.
     #[error("asking {addr}: another agent is there now")]
     Elsewhere {
         /// The address.
         addr: SocketAddr,
     },
-    /// The stream broke before the exchange was over.
+    /// The connection failed before the exchange completed.
     #[error("{operation} {addr}")]
     Stream {
         /// The address.
@@ -101,7 +102,7 @@ pub enum GossipError {
         /// The address.
         addr: SocketAddr,
     },
-    /// The operating system has no random numbers for a nonce.
+    /// The operating system failed to provide random bytes for a nonce.
     #[error("encrypting gossip for {addr}: the system has no random numbers")]
     Randomness {
         /// The address.
@@ -115,13 +116,14 @@ pub enum GossipError {
         /// The conflict as this agent sees it.
         conflict: Box<Conflict>,
     },
-    /// The other agent is blank and waits for its own join sources first.
+    /// The remote agent has no cluster yet, and defers incoming joins until it has tried its own
+    /// join sources.
     #[error("{addr} has just started and asks its own sources first")]
     Early {
-        /// Where the agent is.
+        /// The remote agent's address.
         addr: SocketAddr,
     },
-    /// The agent there is about to leave.
+    /// The remote agent is leaving the cluster.
     #[error("{addr} is leaving and takes no more members")]
     LeavingThere {
         /// The address.
@@ -138,8 +140,8 @@ pub enum GossipError {
     },
 }
 
-/// The steps of a TCP exchange. [`GossipError::Timeout`] has them as text, which is made and
-/// recognised only in this file.
+/// The steps of a TCP exchange. [`GossipError::Timeout`] stores the step as a string, which only
+/// this file creates and compares.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     Connect,

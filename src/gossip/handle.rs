@@ -29,16 +29,17 @@ use super::wire::{Encryption, is_reachable};
 use crate::host::Host;
 use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 
-/// How many addresses of one join are tried at once.
+/// Maximum number of addresses that one join tries concurrently.
 const JOINS_AT_ONCE: usize = 16;
 
-/// The pause before an agent that has left repeats its last datagrams.
+/// The delay before an agent that has left retransmits its final datagrams.
 const LAST_ROUND: Duration = Duration::from_millis(20);
 
-/// How long a leaving agent waits for the one member that it tells over TCP.
+/// The timeout for notifying one member over TCP that this agent is leaving.
 const WITNESS_DEADLINE: Duration = Duration::from_millis(500);
 
-/// Gossip of this agent. Clones share it; it stops when `stop` is called or the last clone goes.
+/// A cloneable handle to this agent's gossip. Gossip stops when `stop` is called or the last handle
+/// is dropped.
 #[derive(Debug, Clone)]
 pub struct Gossip {
     driver: Arc<Driver>,
@@ -49,7 +50,7 @@ pub struct Gossip {
 /// The result of a join for each address, in the given order.
 #[derive(Debug, Default)]
 pub struct JoinReport {
-    /// Other members that lists were exchanged with.
+    /// The addresses and node ids of the agents that were joined successfully.
     pub contacted: Vec<(SocketAddr, NodeId)>,
     /// Addresses of this agent itself. Reaching them does not count as a join.
     pub own: Vec<SocketAddr>,
@@ -64,7 +65,7 @@ struct Tasks {
     running: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// Signals the end of a task, also after a panic.
+/// Signals on drop that a task has exited, even if it panicked.
 struct EndGuard(Arc<watch::Sender<bool>>);
 
 impl Drop for EndGuard {
@@ -119,7 +120,7 @@ impl Gossip {
     /// join deadline.
     ///
     /// # Cancel safety
-    /// What was merged stays merged; the rest is dropped.
+    /// Member lists that were already merged are kept. Exchanges in progress are aborted.
     pub async fn join(&self, addrs: &[SocketAddr]) -> JoinReport {
         let mut seen = BTreeSet::new();
         let unique: Vec<SocketAddr> = addrs
@@ -144,30 +145,32 @@ impl Gossip {
         report
     }
 
-    /// Reports that the join sources have answered. If they led to no cluster, deferred lists are
-    /// merged now. From now on any caller may add this agent to its cluster.
+    /// Stops deferring incoming joins; call this once the join sources have been tried. If they led
+    /// to no cluster, the deferred member lists are merged now. From then on, any remote peer may
+    /// add this agent to its cluster.
     pub fn open(&self) {
         self.driver.step(Machine::open);
     }
 
-    /// The clusters that this blank agent knows to exist, including those that it deferred until
-    /// [`Self::open`] or had a conflict with. A cluster counts for ten minutes after the last
-    /// contact.
+    /// The clusters known to exist, while this agent has no cluster id of its own. Includes
+    /// clusters whose joins were deferred until [`Self::open`] or failed with a conflict. A cluster
+    /// is remembered for ten minutes after the last contact.
     pub fn heard_of(&self) -> BTreeSet<ClusterId> {
         self.driver.step(Machine::heard_of)
     }
 
-    /// Every known member, this agent included, failed and left ones too, sorted by name.
+    /// All known members sorted by name, including this agent and members that failed or left.
     pub fn members(&self) -> Arc<[Member]> {
         self.driver.members()
     }
 
-    /// The list as it changes. A list that came by push/pull appears whole or not at all.
+    /// Subscribes to the member list. The changes from one push/pull are published atomically.
     pub fn watch(&self) -> watch::Receiver<Arc<[Member]>> {
         self.driver.watch_members()
     }
 
-    /// The recent conflicts, most recent first. A continuing one is updated every second.
+    /// Subscribes to the recent conflicts, most recent first. A recurring conflict is updated every
+    /// second.
     pub fn conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
         self.driver.watch_conflicts()
     }
@@ -176,7 +179,8 @@ impl Gossip {
     /// and address are ignored. `change` runs under a lock and must not call this handle.
     ///
     /// # Errors
-    /// The new announcement does not fit a datagram; the old one stays in force.
+    /// The new announcement is too large for a datagram. The previous announcement remains in
+    /// effect.
     pub fn announce(&self, change: impl FnOnce(&mut Announcement)) -> Result<(), GossipError> {
         self.driver
             .step(|machine, now| machine.announce(now, change))
@@ -188,11 +192,12 @@ impl Gossip {
             .step(|machine, _| Announcement::clone(&machine.own()))
     }
 
-    /// Leaves the cluster, so that others see this agent as left and not as failed. Takes about 0.1
-    /// s. Afterwards the agent ignores all messages and `join` fails; `stop` must still be called.
+    /// Leaves the cluster, so that others see this agent as left rather than failed. Takes about
+    /// 0.1 s. Afterwards the agent ignores all messages and `join` fails; `stop` must still be
+    /// called.
     ///
     /// # Cancel safety
-    /// Cancelled halfway the agent is shown as leaving, and then as left once it is stopped.
+    /// If cancelled midway, other members see this agent as leaving, and as left once it stops.
     pub async fn leave(&self) {
         let Notice { witness, wait } = self.driver.step(Machine::begin_leave);
         let until = Instant::now() + wait;
@@ -208,8 +213,8 @@ impl Gossip {
         }
     }
 
-    /// Marks the failed member of this name as left, in all lists. With `prune`, a failed or left
-    /// member is removed from them. A live member is not affected.
+    /// Marks the failed member with this name as left, cluster-wide. With `prune`, a failed or left
+    /// member is removed from all member lists. A live member is not affected.
     ///
     /// # Errors
     /// No member has this name.
@@ -232,8 +237,8 @@ impl Gossip {
         keyring::configure(&self.driver, keys)
     }
 
-    /// Reads the keyrings of all live members. A change is applied if it is possible on all of them.
-    /// If a member fails meanwhile, or the call is cancelled, repeating the change completes it.
+    /// Reads the keyrings of all live members, and applies `change` if it is valid for all of them.
+    /// If a member fails midway or the future is cancelled, repeat the change to complete it.
     pub async fn keyring(&self, change: Option<KeyChange>) -> Vec<MemberKeys> {
         keyring::operate(&self.driver, change).await
     }
@@ -254,7 +259,7 @@ impl Gossip {
         self.driver.step(|machine, _| machine.counters())
     }
 
-    /// Returns when a task of gossip has ended: after `stop`, or because it panicked.
+    /// Waits until any gossip task exits, either after `stop` or because it panicked.
     ///
     /// # Cancel safety
     /// This method is cancel safe.
@@ -264,7 +269,8 @@ impl Gossip {
         drop(ended.wait_for(|ended| *ended).await);
     }
 
-    /// Stops listening and ends the tasks. Not a leave: others see this agent fail.
+    /// Stops listening and shuts down the tasks. Unless `leave` was called first, other members see
+    /// this agent as failed.
     pub async fn stop(&self) {
         self.tasks.stop.send_replace(true);
         let running = {

@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Announcement, NodeId};
 
-/// A *life* is a period of uninterrupted membership. A new life begins at each restart, and when a
-/// process rejoins after it was declared down. A later life compares as greater.
+/// Identifies one period of uninterrupted membership. A new epoch begins at each restart, and when
+/// a process rejoins after being declared down. Later epochs compare as greater.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub(crate) struct Life {
-    /// Start of the process, as in its announcement.
+    /// Identifies one run of the agent process; copied from its announcement.
     pub(crate) generation: u64,
-    /// How often the process has rejoined after it was declared down.
+    /// How many times the process has rejoined after being declared down.
     pub(crate) renewal: u32,
 }
 
@@ -25,9 +25,9 @@ pub(crate) struct Life {
 pub(crate) struct Identity {
     /// Stays the same across restarts and changes of address.
     pub(crate) node_id: NodeId,
-    /// Where datagrams reach it.
+    /// The member's gossip address.
     pub(crate) addr: SocketAddr,
-    /// The member's current period of membership; see `Life`.
+    /// The member's current period of uninterrupted membership.
     pub(crate) life: Life,
 }
 
@@ -62,8 +62,8 @@ impl foca::Identity for Identity {
         self.node_id
     }
 
-    /// The later life wins. Equal lives at two addresses come from a copied data directory; the
-    /// address breaks the tie, so that all members agree.
+    /// The identity with the later epoch wins. Equal epochs at two addresses result from a copied
+    /// data directory; the address breaks the tie, so that all members agree.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, self.addr) > (adversary.life, adversary.addr)
     }

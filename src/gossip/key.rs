@@ -17,14 +17,14 @@ use serde::{Deserialize, Serialize};
 /// The bytes that encryption adds: the nonce in front and the tag at the end.
 pub(crate) const OVERHEAD_BYTES: usize = NONCE_LEN + 16;
 
-/// Bytes of the key's digest that its fingerprint shows.
+/// The length of a fingerprint, in bytes.
 const FINGERPRINT_BYTES: usize = 4;
 
 /// Why bytes are not a valid key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// The key does not have one of the lengths of AES.
+    /// The length is not a valid AES key length.
     #[error("a gossip key has 16, 24 or 32 bytes, this one {len}")]
     Length {
         /// Length as given, in bytes.
@@ -32,7 +32,7 @@ pub enum KeyError {
     },
 }
 
-/// A key that all members of a pool share.
+/// A gossip encryption key, shared by all members of a cluster.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "Secret", into = "Secret")]
 pub struct Key {
@@ -77,7 +77,7 @@ impl PartialEq for Key {
 impl Eq for Key {}
 
 impl Key {
-    /// Takes the bytes of a key: 16 for AES-128, 24 or 32 for AES-256.
+    /// Creates a key from raw bytes: 16 for AES-128, 24 or 32 for AES-256.
     ///
     /// # Errors
     /// The key is not 16, 24 or 32 bytes long.
@@ -101,7 +101,7 @@ impl Key {
         })
     }
 
-    /// The key itself, for `keyring -list`.
+    /// The raw key bytes, for `keyring -list`.
     pub(crate) fn secret(&self) -> &[u8] {
         &self.secret
     }
@@ -111,8 +111,8 @@ impl Key {
         self.fingerprint
     }
 
-    /// Appends the encrypted text to `out`. `context` is authenticated but not included. Returns
-    /// `None` if the operating system has no random numbers.
+    /// Encrypts `text` and appends the result to `out`. `context` is authenticated but not
+    /// included. Returns `None` if the operating system fails to provide a random nonce.
     pub(crate) fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce).ok()?;

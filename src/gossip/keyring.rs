@@ -1,7 +1,8 @@
 //! Decides between the two sources of an agent's keys: its configuration and keyring operations.
 //!
-//! The source that was changed last wins (ADR 22). An operation stores the keys together with the
-//! fingerprints of the configured ones, so that a later edit of the configuration is recognised.
+//! Whichever source changed last wins (ADR 22). A keyring operation stores its result together with
+//! the fingerprints of the configured keys, so that a later edit of the configuration can be
+//! detected.
 
 use std::fmt;
 
@@ -14,14 +15,15 @@ use super::keys::{KeyChange, Keys};
 /// The content of the keyring file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredKeyring {
-    /// The keys of the configuration when this was stored, the primary one first.
+    /// Fingerprints of the keys that were configured when the file was written, primary key first.
     configured: Vec<Fingerprint>,
     keys: Keys,
 }
 
-/// Where the keyring survives restarts.
+/// Persistent storage for the keyring.
 pub(crate) trait KeyringFile: fmt::Debug + Send {
-    /// Durably replaces the content, or removes the file. Blocks.
+    /// Durably replaces the file's content, or removes the file if `content` is `None`. Blocks on
+    /// disk I/O.
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
 }
 
@@ -30,14 +32,15 @@ pub(crate) trait KeyringFile: fmt::Debug + Send {
 #[derive(Debug, Default)]
 pub(crate) struct Keyring {
     configured: Vec<Fingerprint>,
-    /// The result of the last operation, unless the configuration has replaced it.
+    /// The keys set by the last keyring operation, unless a configuration change has replaced them.
     managed: Option<Keys>,
     file: Option<Box<dyn KeyringFile>>,
     revision: u64,
 }
 
 impl Keyring {
-    /// A keyring with a file and its content. [`Self::configure`] must be called next.
+    /// Creates a keyring backed by `file`, whose current content is `content`. [`Self::configure`]
+    /// must be called next.
     pub(crate) fn with_file(file: Box<dyn KeyringFile>, content: Option<StoredKeyring>) -> Self {
         let (configured, managed) = content.map(|it| (it.configured, it.keys)).unzip();
         Self {
@@ -53,9 +56,10 @@ impl Keyring {
         self.revision
     }
 
-    /// Takes the configured keys at a start or reload, and returns the keys to use.
+    /// Applies the configured keys at startup or reload, and returns the keys to use.
     pub(crate) fn configure(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
-        // Consul's users remove `encrypt` once there is a keyring. That must not end encryption.
+        // Consul users often remove `encrypt` once a keyring file exists, so keep using the stored
+        // keys instead of turning encryption off.
         let Some(keys) = keys else {
             return Ok(self.managed.clone());
         };
@@ -79,8 +83,9 @@ impl Keyring {
         Ok(self.managed.clone().or(Some(keys)))
     }
 
-    /// The stored keys after an edit of the configuration that brings no new key. Such an edit may
-    /// be part of a rotation, so going back to the configured keys could cut this agent off.
+    /// Applies a configuration edit to the stored keys, if the edit only selects an installed key
+    /// as primary or only removes keys. Such an edit may be part of a key rotation, and reverting
+    /// to the configured keys could isolate this agent. Returns `None` for any other edit.
     fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
         if configured.get(1..) == self.configured.get(1..) {
             return managed.changed(&KeyChange::Use(keys.own().clone())).ok();
@@ -90,7 +95,7 @@ impl Keyring {
         let removed = managed.all().filter(|key| {
             self.configured.contains(&key.fingerprint()) && !configured.contains(&key.fingerprint())
         });
-        // Removing the primary key is refused, and then it stays.
+        // The primary key cannot be removed; ignore that error and keep the key.
         let remove = |kept: Keys, key: &Key| {
             kept.changed(&KeyChange::Remove(key.clone()))
                 .unwrap_or(kept)
@@ -98,7 +103,7 @@ impl Keyring {
         only_removes.then(|| removed.fold(managed.clone(), remove))
     }
 
-    /// Stores the result of an operation.
+    /// Persists the keys that result from a keyring operation.
     pub(super) fn store(&mut self, keys: &Keys) -> Result<(), String> {
         self.save(&self.configured, Some(keys))?;
         self.managed = Some(keys.clone());

@@ -18,10 +18,10 @@ pub struct Keys {
     accepted: Vec<Key>,
 }
 
-/// The most keys beside the primary one, as in `encrypt_accept`.
+/// Maximum number of keys in addition to the primary key; the same limit as for `encrypt_accept`.
 const ACCEPTED_MAX: usize = 8;
 
-/// A change to the keyring. Repeating one has no further effect.
+/// An idempotent change to the keyring.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyChange {
     /// Accept messages that are encrypted with this key.
@@ -36,7 +36,7 @@ pub enum KeyChange {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Decrypted {
     pub(crate) text: Vec<u8>,
-    /// The key that decrypted it, unless that is the primary key.
+    /// The key that decrypted the message; `None` for the primary key or an unencrypted message.
     pub(crate) by: Option<Fingerprint>,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Decrypted {
 pub struct ShownKeys {
     /// The primary key.
     pub own: Fingerprint,
-    /// The keys that only decrypt, each with its use if there was any.
+    /// The secondary (decrypt-only) keys, each with usage statistics if it has been used.
     pub accepted: Vec<(Fingerprint, Option<KeyUse>)>,
 }
 
@@ -60,11 +60,12 @@ pub struct KeyUse {
     pub from: SocketAddr,
 }
 
-/// The use of the keys that only decrypt.
+/// Usage statistics for each secondary (decrypt-only) key.
 pub(crate) type KeyUses = BTreeMap<Fingerprint, KeyUse>;
 
 impl Keys {
-    /// Encrypts with `own`, and decrypts with all keys.
+    /// Creates a key set that encrypts with `own`, and decrypts with `own` or any key in
+    /// `accepted`.
     pub fn new(own: Key, accepted: Vec<Key>) -> Self {
         Self { own, accepted }
     }
@@ -74,7 +75,7 @@ impl Keys {
         &self.own
     }
 
-    /// Decrypts a message with the first key that fits.
+    /// Decrypts a message, trying each key in turn.
     pub(crate) fn decrypt(
         &self,
         context: &[u8],
@@ -96,7 +97,7 @@ impl Keys {
         std::iter::once(&self.own).chain(&self.accepted)
     }
 
-    /// The keys after a change, or why it is not possible.
+    /// Returns the keys with `change` applied, or an error message if the change is invalid.
     pub(crate) fn changed(&self, change: &KeyChange) -> Result<Self, String> {
         let (KeyChange::Install(key) | KeyChange::Use(key) | KeyChange::Remove(key)) = change;
         let mut next = self.clone();
@@ -118,12 +119,12 @@ impl Keys {
         Ok(next)
     }
 
-    /// Whether this is one of the keys that only decrypt.
+    /// Whether `key` is one of the secondary (decrypt-only) keys.
     pub(crate) fn accepts(&self, key: Fingerprint) -> bool {
         self.accepted.iter().any(|it| it.fingerprint() == key)
     }
 
-    /// The fingerprints, with the use of each key.
+    /// Returns the fingerprints and usage statistics of the keys, for display.
     pub(crate) fn shown(&self, uses: &KeyUses) -> ShownKeys {
         let accepted = self.accepted.iter().map(Key::fingerprint);
         ShownKeys {

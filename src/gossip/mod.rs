@@ -14,8 +14,9 @@
 //! | `table` | the member list and its rules |
 //! | `wire` | bytes and encryption |
 //!
-//! An announcement spreads as *news* that is piggybacked on datagrams, and by *push/pull*: an
-//! exchange of whole member lists over TCP, at a join and periodically with a random member.
+//! Each member describes itself in an *announcement*. Announcements spread as *news* (broadcasts
+//! piggybacked on datagrams) and by *push/pull*: an exchange of whole member lists over TCP, on
+//! joining and periodically with a random member.
 
 mod admission;
 mod call;

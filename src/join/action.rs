@@ -9,7 +9,7 @@ use super::{Ended, Reason, SourceId};
 /// The actions that result from one event, in the order to start them.
 pub type Actions = Vec<Action>;
 
-/// One thing to do.
+/// An action for the driver to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Action {
     /// Resolve a source, within a deadline, and report
@@ -23,7 +23,7 @@ pub enum Action {
     /// Try the addresses, each within a deadline, and report [`Joined`](super::Event::Joined) or
     /// [`JoinFailed`](super::Event::JoinFailed).
     Join {
-        /// The source that listed them.
+        /// The source that listed the addresses.
         source: SourceId,
         /// Must be returned with the resulting event.
         token: Token,
@@ -33,22 +33,24 @@ pub enum Action {
         /// healthy; otherwise the member list may be wrong, so every address is tried.
         spare_members: bool,
     },
-    /// Report [`Woke`](super::Event::Woke) after a time drawn evenly from the window.
+    /// Report [`Woke`](super::Event::Woke) after a delay chosen uniformly at random from `window`.
     Sleep {
         /// Must be returned with the resulting event.
         token: Token,
         /// The shortest and longest sleep.
         window: Window,
     },
-    /// Log and count this.
+    /// Log this notice and update the metrics.
     Notice(Notice),
-    /// End the agent with an error. The engine is stopped.
+    /// Shut the agent down with an error. The engine has stopped.
     GiveUp(Outcome),
 }
 
-/// Identifies one attempt of a source, including the sleep after it, or one refresh. The engine
-/// awaits at most one token per source and one for the refresh. It ignores events with any other
-/// token or of an unexpected kind, so nothing needs to be cancelled.
+/// Matches an event to the action that caused it. A token identifies either one attempt of a
+/// source, including the backoff after it, or one periodic refresh.
+///
+/// The engine awaits at most one token per source and one for the refresh. It ignores events with
+/// any other token or of an unexpected kind, so the driver never needs to cancel anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Token {
     /// The source; `None` for the periodic refresh.
@@ -73,7 +75,7 @@ impl Token {
     }
 }
 
-/// A span of time to draw a sleep from.
+/// The range from which a random sleep duration is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Window {
     /// The shortest sleep.
@@ -85,23 +87,23 @@ pub struct Window {
 /// Something that an operator may want to know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Notice {
-    /// A source gave an answer.
+    /// A source's lookup succeeded.
     Resolved {
         /// The source.
         source: SourceId,
-        /// Addresses other than this agent's own.
+        /// Number of addresses found, excluding this agent's own.
         count: usize,
-        /// The answer is complete.
+        /// No part of the lookup failed.
         complete: bool,
     },
-    /// Other agents took part in a join.
+    /// This agent joined at least one other agent.
     Joined {
-        /// The source that listed them.
+        /// The source that listed the agents.
         source: SourceId,
         /// How many agents were joined.
         count: usize,
     },
-    /// An attempt failed; there will be another.
+    /// An attempt failed and will be retried.
     Failed {
         /// The source.
         source: SourceId,
@@ -114,18 +116,18 @@ pub enum Notice {
     Ended {
         /// The source.
         source: SourceId,
-        /// What ended the source.
+        /// Why the source is not retried.
         ended: Ended,
         /// Why the last attempt failed.
         reason: Reason,
     },
-    /// The engine rests: joined, and a leader is known.
+    /// The engine is going idle, because the agent has joined and knows a leader.
     Rests,
-    /// A new round begins.
+    /// A new round of lookups begins.
     Woken(Waker),
 }
 
-/// What began a new round.
+/// What triggered a new round of lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
     /// The periodic refresh of an idle engine. It queries the cheap sources, and one API source in
@@ -133,11 +135,11 @@ pub enum Waker {
     Refresh,
     /// A source's content changed. Only that source is queried.
     Changed(SourceId),
-    /// No leader for ten seconds.
+    /// No leader has been known for ten seconds.
     LeaderLost,
-    /// No other member alive.
+    /// No other member is alive.
     Isolated,
-    /// Too few members.
+    /// The number of members or servers fell below the expected minimum.
     BelowFloor,
     /// An operator's request.
     Asked,
@@ -148,7 +150,7 @@ pub enum Waker {
 pub enum Outcome {
     /// The engine received a `Stop` event.
     Told,
-    /// Nothing was ever joined, and every source has ended.
+    /// The agent never joined, and every source is out of attempts or misconfigured.
     Exhausted,
     /// A `Once` source failed its first attempt.
     OnceFailed {

@@ -1,27 +1,28 @@
 //! Backoff times, as ranges from which the driver picks at random.
 //!
-//! Full jitter: from zero to a cap that doubles. It spreads agents that failed together over the
-//! whole window and costs the fewest calls (M. Brooker, "Exponential Backoff And Jitter", AWS
-//! Architecture Blog, 2015).
+//! Uses "full jitter": the delay ranges from zero to a cap that doubles with each attempt. This
+//! spreads out agents that failed together and needs the fewest requests (M. Brooker, "Exponential
+//! Backoff And Jitter", AWS Architecture Blog, 2015).
 
 use std::time::Duration;
 
 use super::{Policy, Retry, Window};
 
-/// The longest backoff after the first attempt. Servers that start together are a fraction of a
-/// second apart.
+/// Maximum backoff after the first attempt. It is short because servers that are started together
+/// come up within a fraction of a second.
 const FIRST: Duration = Duration::from_millis(250);
 
-/// The longest pause after a successful lookup while waiting for servers to bootstrap with. A
-/// cluster should have a leader within 5 s of its last server being listed, and the bootstrap needs
-/// part of that.
+/// Maximum delay after a successful lookup while waiting for other servers to bootstrap with. A
+/// cluster should have a leader within 5 s of its last server being listed, and the bootstrap
+/// itself needs part of that time.
 const SOON: Duration = Duration::from_secs(3);
 
-/// How many short pauses a source gets: about five minutes' worth, longer than a cluster's machines
-/// take to start. After that the normal backoff limits the API calls.
+/// Maximum number of fast retries per source. They last about five minutes, longer than a cluster's
+/// machines take to start. After that, the normal backoff limits the API calls.
 pub(super) const SOON_COUNT: u32 = 200;
 
-/// The window after a successful lookup while waiting for servers to bootstrap with.
+/// The delay range for a fast retry, which follows a successful lookup while this server waits for
+/// others to bootstrap with.
 pub(super) fn soon(policy: &Policy, attempt: u32) -> Window {
     let window = after_attempt(policy, attempt, Retry::Soon);
     Window {
@@ -30,13 +31,13 @@ pub(super) fn soon(policy: &Policy, attempt: u32) -> Window {
     }
 }
 
-/// The window before the retry of an attempt. Attempts count from 1.
+/// The range of the backoff after the given attempt. Attempts are numbered from 1.
 pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let doublings = attempt.saturating_sub(1);
     let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);
     let cap = FIRST.saturating_mul(factor).min(policy.interval);
     let from = match retry {
-        // `Never` is handled by the caller; a pause would be harmless anyway.
+        // The caller handles `Never`, so its value here does not matter.
         Retry::Never | Retry::Backoff | Retry::Soon => Duration::ZERO,
         Retry::After(pause) => pause,
     };
@@ -58,15 +59,16 @@ pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     }
 }
 
-/// How many attempts are made before the cap has grown to an interval.
+/// How many attempts are made before the backoff cap reaches `interval`.
 pub(super) fn quick_attempts(interval: Duration) -> u32 {
     let caps = std::iter::successors(Some(FIRST), |cap| cap.checked_mul(2));
     let quick = caps.take_while(|cap| *cap < interval).count();
     u32::try_from(quick).unwrap_or(u32::MAX)
 }
 
-/// The window between two refreshes. At least the refresh interval, which limits API calls, and up
-/// to 40% more, so that agents that started together drift apart within a few rounds.
+/// The range of the delay between refreshes. The minimum is the refresh interval, which limits API
+/// calls. Up to 40% jitter is added, so that agents started together drift apart within a few
+/// rounds.
 pub(super) fn refresh(policy: &Policy) -> Window {
     let fifth = policy.refresh.checked_div(5).unwrap_or_default();
     Window {
@@ -75,8 +77,8 @@ pub(super) fn refresh(policy: &Policy) -> Window {
     }
 }
 
-/// How many refreshes pass while an answer stays valid. No refresh comes sooner than
-/// [`Policy::refresh`] after the one before, so counting them needs no clock.
+/// How many refreshes can be skipped for a lookup result whose TTL is `fresh_for`. Refreshes are at
+/// least [`Policy::refresh`] apart, so the engine can count them instead of reading a clock.
 pub(super) fn refreshes_within(policy: &Policy, fresh_for: Duration) -> u32 {
     let Some(last) = fresh_for.checked_sub(Duration::from_nanos(1)) else {
         return 0;

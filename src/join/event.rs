@@ -6,36 +6,37 @@ use crate::types::Address;
 
 use super::{Reason, SourceId, Token};
 
-/// An event. A result carries the token of its action; late and duplicate results are ignored.
+/// An input to the engine. The result of an action carries that action's token, so late and
+/// duplicate results can be ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
     /// The agent has started. Only the first `Started` event has an effect.
     Started,
-    /// A source was resolved, or could not be within its deadline.
+    /// A source's lookup succeeded, failed or timed out.
     Resolved {
-        /// The token of the action that this event answers.
+        /// The token of the action that produced this result.
         token: Token,
         /// The result of the lookup.
         answer: Result<Found, Failure>,
     },
     /// Every address of a [`Join`](super::Action::Join) was tried.
     Joined {
-        /// The token of the action that this event answers.
+        /// The token of the action that produced this result.
         token: Token,
         /// The action's addresses at which another agent was joined. If empty, the join failed.
         reached: Vec<Address>,
         /// The action's addresses that turned out to be this agent's own.
         own: Vec<Address>,
     },
-    /// No address of a [`Join`](super::Action::Join) could be tried to the end, or all failed and
-    /// the driver knows why.
+    /// A [`Join`](super::Action::Join) failed: either no connection attempt completed, or all
+    /// failed for a reason that the driver can name.
     JoinFailed {
-        /// The token of the action that this event answers.
+        /// The token of the action that produced this result.
         token: Token,
         /// The cause.
         failure: Failure,
     },
-    /// A sleep is over.
+    /// A [`Sleep`](super::Action::Sleep) has elapsed.
     Woke(Token),
     /// A leader is known.
     LeaderKnown,
@@ -45,10 +46,10 @@ pub enum Event {
     Met,
     /// Gossip sees no other member alive any more.
     Isolated,
-    /// The number of members, or of servers, fell below the expected minimum. Report each fall
-    /// once: it starts one round over all sources.
+    /// The number of members or servers fell below the expected minimum. The driver should report
+    /// each drop only once, because every report queries all sources.
     BelowFloor,
-    /// An operator wants a round now.
+    /// An operator requested an immediate lookup of all sources.
     Asked,
     /// A source's content has changed since its last attempt, for example because its file was
     /// edited.
@@ -57,25 +58,25 @@ pub enum Event {
     Stop,
 }
 
-/// The parts of a source's answer that the engine needs.
+/// The parts of a lookup result that the engine needs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Found {
     /// The addresses to try, ports filled in, without this agent's own addresses as far as the
     /// driver knows them.
     pub addresses: Vec<Address>,
-    /// The answer also had an address of this agent, which the driver took out.
+    /// The result also contained an address of this agent, which the driver removed.
     pub has_own: bool,
-    /// The answer is complete. An incomplete answer is still tried, but the bootstrap does not rely
-    /// on it.
+    /// No part of the lookup failed. The addresses of a partial result are still tried, but the
+    /// bootstrap does not assume that they include all servers.
     pub complete: bool,
-    /// The answer's TTL, if it has one. A healthy agent does not query the source again sooner.
+    /// The result's TTL, if any. A healthy agent does not query the source again before it expires.
     pub fresh_for: Option<Duration>,
 }
 
-/// Why something did not work, and what to do about it.
+/// Why a lookup or join failed, and whether to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Failure {
-    /// Why, in the words that the operator sees.
+    /// The reason shown to the operator.
     pub reason: Reason,
     /// Whether and when to try again.
     pub retry: Retry,
@@ -84,7 +85,7 @@ pub struct Failure {
 /// When to try again. It is the only part of a failure that the engine acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Retry {
-    /// The attempt cannot work before the configuration is changed: the source ends.
+    /// Do not retry: the source cannot work until the configuration is changed.
     Never,
     /// Retry after a backoff.
     Backoff,

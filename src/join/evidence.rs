@@ -1,8 +1,8 @@
 //! What the sources have listed so far. The [bootstrap](crate::docs::one_cluster) uses this to
 //! count the servers that may exist.
 //!
-//! It errs towards more servers: a failed lookup removes no address, and an incomplete answer adds
-//! to the last complete answer instead of replacing it.
+//! When in doubt it overcounts: a failed lookup removes no address, and a partial result adds to
+//! the last complete result instead of replacing it.
 
 use std::collections::BTreeSet;
 
@@ -10,27 +10,27 @@ use crate::types::Address;
 
 use super::{Found, SourceId};
 
-/// What one source has shown.
+/// The addresses that one join source has listed, and which of them were reached.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Evidence {
     /// The source.
     pub source: SourceId,
-    /// The source gave a complete answer at least once.
+    /// The source has returned a complete result at least once.
     pub is_complete: bool,
-    /// Addresses other than this agent's own: those of the source's last complete answer, and those
-    /// of its last incomplete answer if that came later.
+    /// The addresses in the source's last complete result, plus those in its last partial result if
+    /// that is newer. Excludes this agent's own addresses.
     pub listed: BTreeSet<Address>,
     /// The listed addresses at which another agent was joined, through any source.
     pub reached: BTreeSet<Address>,
 }
 
-/// The answers that count for a source.
+/// A source's latest complete and partial lookup results.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
-    /// The last answer with gaps since the complete one.
+    /// The addresses of the latest partial result, if it is newer than `complete`.
     partial: BTreeSet<Address>,
-    /// The last answer listed this agent, or one of its addresses turned out to lead to this agent.
+    /// The last result listed this agent, or one of its addresses turned out to lead to this agent.
     has_own: bool,
 }
 
@@ -71,7 +71,7 @@ impl Listing {
     }
 }
 
-/// What trying the addresses has shown, for all sources together.
+/// Which addresses led to another agent and which to this agent itself, across all sources.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Contacts {
     reached: BTreeSet<Address>,
@@ -91,8 +91,7 @@ impl Contacts {
         self.own.extend(own);
     }
 
-    /// Forgets addresses that no source lists any more, so that these sets stay as small as the
-    /// answers.
+    /// Forgets addresses that no source lists any more, so that the sets do not grow without bound.
     pub(super) fn retain(&mut self, is_listed: impl Fn(&Address) -> bool) {
         self.reached.retain(&is_listed);
         self.own.retain(&is_listed);

@@ -1,12 +1,12 @@
-//! The retry-join engine: when to look for peers, when to rest, when to begin again, and when to
-//! give up.
+//! The retry-join engine: decides when to look for peers, when to go idle, when to resume, and when
+//! to give up.
 //!
-//! The engine only decides. The driver hands over each [`Event`] as it happens, carries out the
-//! [`Action`]s that come back, and owns everything that is not decided here: clock, randomness,
-//! sockets, look-ups, their deadlines, logs.
+//! The engine only makes decisions. Its caller, the *driver*, passes in each [`Event`] and performs
+//! the returned [`Action`]s. The driver owns the clock, randomness, sockets, lookups, timeouts and
+//! logging.
 //!
-//! Pure: no I/O, no clock, no randomness, no logging. An [`Engine`] is a value: it can be cloned,
-//! compared and hashed, so a checker can visit every state (`tests/model/join.rs`).
+//! An [`Engine`] is therefore a plain value that can be cloned, compared and hashed, which lets a
+//! model checker visit every state (`tests/model/join.rs`).
 //!
 //! ```text
 //!        Started            joined, leader known, every source heard
@@ -25,14 +25,15 @@
 //! It differs from Consul's retry joiner on purpose:
 //!
 //! - Reaching the agent's own address is not a join, so an agent that found only itself keeps
-//!   looking. Consul would count that as success, so such a source is never exhausted or fatal
-//!   here.
-//! - After joining it rests instead of ending: it refreshes periodically, and at once when the
-//!   cluster is lost. While it rests, API calls are at least [`Policy::refresh`] apart, no source
-//!   is queried before its last answer expires, and addresses of live members are skipped.
+//!   looking. Because Consul counts that as success, a source that lists this agent never runs out
+//!   of attempts or stops the agent.
+//! - After joining, the engine goes idle instead of exiting. It refreshes periodically, and
+//!   immediately if contact with the cluster is lost. While idle, API calls are at least
+//!   [`Policy::refresh`] apart, no source is queried before its last result expires, and addresses
+//!   of live members are skipped.
 //! - A server that waits for others to bootstrap with repeats a successful lookup within seconds
 //!   instead of backing off, a limited number of times ([`Policy::founds`]).
-//! - Sources run side by side, each with its own count and backoff.
+//! - Sources run concurrently, each with its own attempt count and backoff.
 
 #![warn(
     clippy::wildcard_enum_match_arm,

@@ -5,22 +5,23 @@ use std::time::Duration;
 
 use super::backoff;
 
-/// The longest backoff of a server that belongs to a cluster. If all addresses change, the cluster
-/// has a leader again within 15 s of the source listing them. A few servers polling at this rate
-/// are a small load for any API.
+/// Maximum backoff for a server that already belongs to a cluster. If all server addresses change,
+/// the cluster then has a leader again within 15 s of a source listing the new addresses. A few
+/// servers polling at this rate are a small load for any API.
 const MEMBER: Duration = Duration::from_secs(10);
 
 /// How often and for how long the engine retries.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Policy {
-    /// The longest backoff, `retry_interval`. Default 30 s, as in Consul. A smaller value finds
-    /// late peers sooner and calls vendors' APIs more often.
+    /// The maximum backoff, `retry_interval`. Default 30 s, as in Consul. A smaller value finds
+    /// late peers sooner but calls provider APIs more often.
     pub interval: Duration,
     /// `retry_max`: N gives N + 1 attempts for each source, as in Consul; `None`, the default, is
     /// unlimited (0 in Consul). Counts only until the agent has joined for the first time.
     pub retry_max: Option<NonZeroU32>,
-    /// This agent is a server that waits to bootstrap a cluster with others. Until it knows a
-    /// leader, it pauses at most 3 s after a successful lookup, up to 200 times. Default false.
+    /// Whether this agent is a server waiting to bootstrap a cluster with others. Until it knows a
+    /// leader, such a server repeats a successful lookup within 3 s, up to 200 times. Default
+    /// false.
     pub founds: bool,
     /// The minimum time between API calls while the cluster is healthy. Default 5 min.
     pub refresh: Duration,
@@ -40,8 +41,9 @@ impl Default for Policy {
 impl Policy {
     /// The policy for `retry_interval` and `retry_max`, with the meaning they have in Consul.
     ///
-    /// The N attempts are `interval` apart. The quick ones before the backoff has grown to the
-    /// interval are extra, so that the agent never gives up sooner than configured.
+    /// In Consul, the `retry_max` attempts are `interval` apart. Here the first attempts come
+    /// faster while the backoff grows, so they are added to the limit. The agent thus never gives
+    /// up sooner than configured.
     pub fn configured(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
         let retry_max = retry_max.map(|max| max.saturating_add(backoff::quick_attempts(interval)));
         Self {
@@ -69,7 +71,7 @@ impl Policy {
         Self::configured(shortened, retry_max.map(|max| max.saturating_mul(times)))
     }
 
-    /// Says whether a source that failed this often has used up its attempts.
+    /// Whether a source has exceeded `retry_max` after this many failed attempts.
     pub(super) fn is_used_up(&self, attempts: u32) -> bool {
         self.retry_max.is_some_and(|max| attempts > max.get())
     }

@@ -1,15 +1,16 @@
-//! One source of join addresses: what it is doing, how often it was tried, what it last said.
+//! The state of one source of join addresses: its current activity, attempt count and latest
+//! results.
 //!
-//! Holds facts and changes them as the engine says; decides nothing.
+//! This module only stores state. The engine makes all decisions.
 
 use super::evidence::Listing;
 use super::{Action, Reason, Token};
 
-/// The index of a source in the list that the engine was made with, from 0.
+/// The zero-based index of a source in the list passed to [`Engine::new`](super::Engine::new).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SourceId(pub u16);
 
-/// What a failure of a source means.
+/// Whether a source's failure is retried or fatal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// The source is retried after a failure. The agent uses this kind for all its sources.
@@ -19,7 +20,7 @@ pub enum Kind {
     Once,
 }
 
-/// What asking a source costs others.
+/// How much load a lookup puts on external services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
     /// The source costs nothing, or only DNS queries, whose answers have a TTL. It is queried at
@@ -29,17 +30,17 @@ pub enum Cost {
     Call,
 }
 
-/// How a source is treated.
+/// The per-source settings of the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Manner {
-    /// What a failure of the source means.
+    /// Whether a failure is retried or fatal.
     pub kind: Kind,
-    /// What asking the source costs.
+    /// How expensive a lookup is.
     pub cost: Cost,
 }
 
 impl From<Kind> for Manner {
-    /// Assumes the higher cost.
+    /// Defaults to the higher cost, [`Cost::Call`].
     fn from(kind: Kind) -> Self {
         Self {
             kind,
@@ -60,7 +61,7 @@ pub enum Activity {
         /// The token of the awaited event.
         token: Token,
     },
-    /// What the source listed is being joined.
+    /// The agent is trying to join the addresses that the source listed.
     Joining {
         /// The number of the attempt in this round, from 1.
         attempt: u32,
@@ -83,7 +84,7 @@ pub enum Activity {
 pub enum Ended {
     /// The source used up its attempts before the first join. A new round restarts it.
     Exhausted,
-    /// The source cannot work before the configuration is changed.
+    /// The source cannot work until the configuration is changed.
     Misconfigured,
 }
 
@@ -96,11 +97,11 @@ pub struct Source {
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
     pub(super) listing: Listing,
-    /// How many short pauses remain while waiting for servers to bootstrap with.
+    /// How many fast retries remain while waiting for servers to bootstrap with.
     soon_left: u32,
-    /// The attempt of this round that was last followed by a short pause; 0 if none was.
+    /// The number of the last attempt in this round that was followed by a fast retry, or 0.
     soon_after: u32,
-    /// How many refreshes to skip because the last answer is still valid.
+    /// How many refreshes to skip because the last result is still valid.
     fresh: u32,
     token: Token,
 }
@@ -166,7 +167,7 @@ impl Source {
         }
     }
 
-    /// Takes a short pause after an attempt, if there is one left.
+    /// Uses up one fast retry after `attempt`. Returns `false` if none are left.
     pub(super) const fn take_soon(&mut self, attempt: u32) -> bool {
         let has_one = self.soon_left > 0;
         if has_one {
@@ -176,17 +177,17 @@ impl Source {
         has_one
     }
 
-    /// Stops the short pauses, because a leader is known.
+    /// Disables fast retries. Called once a leader is known.
     pub(super) const fn end_soon(&mut self) {
         self.soon_left = 0;
     }
 
-    /// The attempts since the last short pause, which is what a backoff grows with.
+    /// The number of attempts since the last fast retry, which determines the exponential backoff.
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
         attempt.saturating_sub(self.soon_after)
     }
 
-    /// Notes for how many refreshes the source's answer stays valid.
+    /// Records how many refreshes the source's latest result stays valid for.
     pub(super) const fn keep_for(&mut self, refreshes: u32) {
         self.fresh = refreshes;
     }

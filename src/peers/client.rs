@@ -1,4 +1,5 @@
-//! How a client chooses the server that it uses, and the server whose reason it reports.
+//! How a client agent chooses which server to send requests to, and which server's readiness status
+//! to report.
 
 use std::time::Duration;
 
@@ -6,24 +7,25 @@ use super::{Probe, Question, Table};
 use crate::types::{RaftId, Reason};
 use crate::why::Told;
 
-/// Servers whose response times differ by less than this count as equally near. Chosen: the
-/// variation of an idle datacenter network and a busy server is smaller.
+/// Response times are compared in steps of this size, so that similar servers rank equally. The
+/// jitter of an idle datacenter network and a busy server is smaller than one step.
 const NEAR: Duration = Duration::from_millis(2);
 
 impl Table {
-    /// One `Question::Reason` probe for each living server, in the order in which a client uses
-    /// them.
+    /// Returns a [`Question::Reason`] probe for each live server, in the client's order of
+    /// preference.
     pub fn servers(&self) -> impl Iterator<Item = Probe> {
         self.alive().map(|row| row.probe(Question::Reason))
     }
 
-    /// Moves a server that failed a request to the end of the order.
+    /// Makes a server the least preferred, after a request to it has failed.
     pub fn demote(&mut self, server: RaftId) {
         self.rows.sort_by_key(|row| row.id == server);
     }
 
-    /// Sorts the servers: first those that have a leader, near ones before others, and silent ones
-    /// last. `random` breaks ties, so that clients spread over equally near servers.
+    /// Sorts the servers by preference: those that know a leader first and unresponsive servers
+    /// last, each group by response time. `random` breaks ties, so that clients spread over equally
+    /// fast servers.
     pub fn rank(&mut self, mut random: impl FnMut() -> u32) {
         self.rows.sort_by_cached_key(|row| {
             let history = &row.history;
@@ -38,9 +40,9 @@ impl Table {
         });
     }
 
-    /// The best result of these probes; `None` if there are none. A server with a leader is
-    /// preferred, because a server that is cut off knows only its own state. Servers that were
-    /// silent or gave a worse answer are demoted.
+    /// Returns the best result among the probed servers, or `None` if `probed` is empty. A server
+    /// that knows a leader is preferred, because a partitioned server knows only its own state.
+    /// Servers that did not respond or reported a worse status are demoted.
     pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();

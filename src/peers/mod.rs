@@ -1,10 +1,11 @@
 //! The table of peers: what an agent knows about the server ports of other servers.
 //!
-//! Gossip says which servers exist. It does not notice a closed server port, and it keeps a hanging
-//! process for many seconds. So one task of the agent sends small questions, the probes, and
-//! records the results here. Everything else reads the table.
+//! Gossip lists the servers, but it does not detect a blocked server port, and it takes many
+//! seconds to detect a hung process. One task in the agent therefore sends small probe requests and
+//! records the results here. The rest of the agent reads the table.
 //!
-//! Pure: times are durations since the start of the agent, and are passed in.
+//! This module does no I/O and reads no clock. Times are passed in as durations since the agent
+//! started.
 
 mod client;
 mod server;
@@ -19,82 +20,84 @@ use crate::why::Said;
 
 pub use server::{LEADER_SILENT_AFTER, Position, Round, UNCALLED_AFTER, UNPROBED_ROUNDS};
 
-/// How long an answer counts as current for the bootstrap. Chosen: a waiting server then sends one
-/// question per server and second, and people see a change at once.
+/// How long a server's reported bootstrap state stays valid. With this value, a waiting server
+/// sends one probe per peer per second, and operators see changes promptly.
 pub const FRESH: Duration = Duration::from_secs(1);
 
-/// One question for one server.
+/// A probe request to send to one server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Probe {
     /// The server.
     pub to: RaftId,
-    /// The address of its server port.
+    /// The address of the target's server port.
     pub addr: SocketAddr,
-    /// What the server is asked.
+    /// The kind of probe.
     pub question: Question,
 }
 
-/// What a probe asks. No answer binds the server that gives it.
+/// The kinds of probe. Responding to a probe never commits a server to anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Question {
-    /// Do you serve, and if not, why?
+    /// Requests the server's readiness status and, if it is not ready, the reason.
     Reason,
-    /// Are you blank, promised to a proposal, or in a cluster?
+    /// Requests the server's bootstrap state, a [`Standing`].
     Standing,
-    /// Does your port answer? Followers ask their leader.
+    /// Checks that the server port responds. Followers send this to their leader.
     Ping,
-    /// Which server leads, if your raft configuration includes this raft id?
+    /// Requests the server's current leader, provided that its raft configuration includes this
+    /// raft id.
     LeaderOf(RaftId),
-    /// Did an operator remove this raft id?
+    /// Checks whether an operator has removed the server with this raft id.
     Removal(RaftId),
 }
 
-/// The answer to a probe.
+/// The response to a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The answer to [`Question::Reason`].
+    /// The response to [`Question::Reason`].
     Reason(Said),
-    /// The answer to [`Question::Standing`].
+    /// The response to [`Question::Standing`].
     Standing(Standing),
-    /// The answer to [`Question::LeaderOf`].
+    /// The response to [`Question::LeaderOf`].
     Leader(Option<Leader>),
-    /// The answer to the other questions: the table keeps only that the server answered.
+    /// The response to any other probe. The table records only that the server responded.
     Alive,
 }
 
-/// Why a probe has no answer.
+/// Why a probe failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The error on one line.
+    /// A single-line error message.
     pub error: String,
-    /// Whether the two agents disagree about TLS.
+    /// Whether the cause is a mismatch between the two agents' TLS settings.
     pub is_tls: bool,
 }
 
-/// A leader, as a raft configuration names it.
+/// A leader's entry in the raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Leader {
     /// The node name.
     pub name: String,
-    /// The address of its server port.
+    /// The address of the leader's server port.
     pub addr: SocketAddr,
-    /// Its raft id.
+    /// The leader's raft id.
     pub id: RaftId,
 }
 
 /// What is known about the other servers.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
-    /// The servers, in the order in which a client uses them.
+    /// The servers, in a client's order of preference.
     rows: Vec<Row>,
-    /// This server's position in the latest round.
+    /// This server's raft role in the latest probe round.
     position: Position,
-    /// Since when the leader has not answered. It is not in a row, because raft may know a leader
-    /// that gossip does not.
+    /// When the leader stopped responding to pings. Stored outside `rows`, because raft may know a
+    /// leader that gossip does not.
     leader_silent_since: Option<Duration>,
     /// When the last raft message arrived, whether it was accepted or not.
     raft_called_at: Duration,
-    /// Rounds in which this server led and no other server sent it a request.
+    /// Consecutive probe rounds in which this server was the leader and received no request from
+    /// another server.
     unprobed_rounds: u32,
 }
 
@@ -107,7 +110,7 @@ struct Row {
     history: History,
 }
 
-/// The results of the probes of one server, and its calls.
+/// The results of probing one server, and when that server last contacted this agent.
 #[derive(Debug, Clone, Default)]
 struct History {
     /// When the latest finished probe was sent.
@@ -117,14 +120,14 @@ struct History {
     /// Why the probe failed, and since when all probes have failed.
     failure: Option<(Failure, Duration)>,
     reason: Option<Said>,
-    /// The last standing that the server reported. Silence does not erase it.
+    /// The last bootstrap state that the server reported. Kept even if later probes fail.
     standing: Option<Standing>,
     /// The result of the last `Question::Standing` probe, and its time.
     contact: Option<(Contact, Duration)>,
-    /// The leaders that the server named in the last two rounds.
+    /// The leaders that the server reported in the last two probe rounds.
     leaders: [Option<Leader>; 2],
-    /// When the server last sent a bootstrap message or, if it has sent none, since when one is
-    /// expected.
+    /// When the server last sent a bootstrap message or, if it has sent none, when this agent began
+    /// to expect one. `None` if no message is expected.
     called_at: Option<Duration>,
 }
 
@@ -143,8 +146,8 @@ impl Row {
 }
 
 impl Table {
-    /// Brings the rows in line with gossip. `place(n)` picks the position of a new server in
-    /// `0..=n`; a random one spreads clients over the servers.
+    /// Syncs the table with the gossip member list. `place(n)` picks the index in `0..=n` at which
+    /// a new server is inserted; a random index spreads clients over the servers.
     pub fn set_members(
         &mut self,
         members: &[Member],
@@ -174,10 +177,11 @@ impl Table {
                 None => (place(self.rows.len()), History::default()),
             };
             if !is_alive {
-                // A server that comes back gets its full time to answer.
+                // Forget old failures, so that the timeout starts afresh if the server returns.
                 (history.failure, history.probed_at) = (None, None);
             }
-            // A blank server with `bootstrap_expect` asks all others once a second.
+            // A server with `bootstrap_expect` and no cluster queries all other servers once a
+            // second.
             let should_call = is_alive
                 && member.says.cluster.is_none()
                 && role.expect.is_some()
@@ -208,7 +212,7 @@ impl Table {
         let Some(history) = self.history(probe.to) else {
             return;
         };
-        // The timeout of an old probe must not overrule the answer to a newer one.
+        // The timeout of an older probe must not overwrite the result of a newer probe.
         if history.probed_at <= Some(sent) {
             let since = history.failure.as_ref().map_or(sent, |(_, since)| *since);
             history.failure = result.as_ref().err().map(|why| (why.clone(), since));
@@ -227,7 +231,7 @@ impl Table {
         }
     }
 
-    /// Records the standing that a server gave in a bootstrap message, or that it did not answer.
+    /// Records the bootstrap state that a server reported. `None` means that it did not respond.
     pub fn note_standing(&mut self, server: RaftId, standing: Option<Standing>, now: Duration) {
         if let Some(history) = self.history(server) {
             history.standing = standing.or(history.standing);
@@ -235,7 +239,8 @@ impl Table {
         }
     }
 
-    /// Whether a server answered the bootstrap's question just now, and its last known standing.
+    /// Returns the outcome of querying a server's bootstrap state within the last [`FRESH`], and
+    /// the state that the server last reported.
     pub fn standing(&self, server: RaftId, now: Duration) -> (Contact, Option<Standing>) {
         let Some(Row { history, .. }) = self.row(server) else {
             return (Contact::Unasked, None);
@@ -254,10 +259,10 @@ impl Table {
         })
     }
 
-    /// The reason that a server last gave.
+    /// The readiness status that a server last reported.
     ///
     /// # Errors
-    /// Why its latest probe failed, on one line.
+    /// A single-line message if the latest probe failed, or if the server has not responded yet.
     pub fn reason(&self, server: RaftId) -> Result<Said, String> {
         match self.row(server).map(|row| &row.history) {
             Some(History {

@@ -1,11 +1,13 @@
-//! Which peers a server probes once a second, and what their silence means.
+//! Chooses the peers that a server probes once a second, and detects blocked ports from the
+//! results.
 //!
-//! A leader with a closed port still leads, because it opens the connections to its followers. But
-//! followers forward requests to that port. So each follower probes it, and a leader that is not
-//! probed hands leadership over.
+//! A leader whose server port is blocked stays leader, because it opens the connections to its
+//! followers. However, followers need that port to forward requests. Each follower therefore probes
+//! the port, and a leader that receives no probes transfers leadership.
 //!
-//! A follower with a closed port hears no leader, but can call the others. So a server without a
-//! leader asks them which leader they have, and whether an operator has removed it.
+//! A follower whose port is blocked receives no heartbeats, but can still connect to other servers.
+//! A server without a leader therefore asks them who their leader is, and whether an operator has
+//! removed it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,65 +15,67 @@ use std::time::Duration;
 use super::{Leader, Probe, Question, Row, Table};
 use crate::types::{ClusterId, NodeId, RaftId};
 
-/// How long the leader's port may be silent. Chosen: four probes in a row. Clients too must show
-/// the correct reason within ten seconds.
+/// How long probes of the leader's port must fail before the port is reported unreachable. This
+/// spans four probes, and leaves time for clients to report the problem within ten seconds too.
 pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
-/// How long an expected call may fail to arrive. Chosen: blank servers call once a second and may
-/// wait a second for an answer; a leader calls ten times a second and reconnects within a second.
+/// How long an expected incoming message may be missing before this server's port is considered
+/// unreachable. Bootstrapping servers send a query every second and may wait a second for the
+/// response; a leader sends ten heartbeats a second and reconnects within a second.
 pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
-/// After this many rounds without a request, a leader hands leadership over. Rounds are counted
-/// instead of seconds, because a paused process gets no requests either. Chosen: by then the other
-/// servers have reported the reason.
+/// A leader transfers leadership after this many probe rounds without an incoming request, by which
+/// time the other servers have reported the problem. Rounds are counted instead of seconds, so that
+/// time in which the process was suspended does not count.
 pub const UNPROBED_ROUNDS: u32 = 10;
-/// A server that has not answered for this long is not expected to take part in an election.
-/// Chosen: two probes in a row, so the silence is known before a missing leader is reported.
+/// A server that has not responded for this long is assumed unable to vote. This spans two probes,
+/// so unresponsive servers are known by the time a missing leader is reported.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
-/// How long a TLS error keeps a new server out of raft before it is probed again. Chosen: after
-/// correcting a file, the operator sees the effect within seconds.
+/// How long a TLS error keeps a new server out of raft before it is probed again. Short, so that an
+/// operator who fixes a TLS file sees the effect within seconds.
 const TLS_RETRY_AFTER: Duration = Duration::from_secs(5);
-/// How many servers are probed in one round. Chosen: a cluster has fewer voters.
+/// Maximum number of servers probed in one round; more than the voters of any realistic cluster.
 const PROBED_MAX: usize = 16;
 
-/// A server's position in raft.
+/// A server's current raft role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Position {
-    /// The server hears no leader, or is not in the raft configuration.
+    /// The server has no contact with a leader, or is not in the raft configuration.
     #[default]
     Leaderless,
-    /// The server hears this leader.
+    /// The server receives heartbeats from this leader.
     Follower(Leader),
-    /// The server leads.
+    /// The server is the leader.
     Leader {
         /// The number of voters, including the leader.
         voters: usize,
-        /// How many of the other voters answer its heartbeats.
+        /// How many of the other voters respond to the leader's heartbeats.
         answering: usize,
     },
 }
 
-/// What a server does in one round.
+/// What a server should do in one probe round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Round {
     /// Send these probes.
     Probe(Vec<Probe>),
-    /// Hand leadership over, because no server can connect to this leader.
+    /// Transfer leadership, because no server can connect to this leader.
     HandOver,
 }
 
 impl Table {
-    /// Begins a round of the server `own`.
+    /// Starts a probe round for the local server, whose raft id is `own`, and returns what to do.
     pub fn round(&mut self, own: RaftId, cluster: Option<ClusterId>, position: Position) -> Round {
         if position != self.position {
             self.leader_silent_since = None;
         }
         if position == Position::Leaderless && self.position != position {
-            // While there was a leader the others were not probed, so these results are old.
+            // Discard stale results: the other servers were not probed while there was a leader.
             for Row { history, .. } in &mut self.rows {
                 (history.failure, history.probed_at) = (None, None);
                 history.leaders = [None, None];
             }
         }
-        // With two voters the leader stays: the other voter alone is not a majority.
+        // Transfer leadership only if the other responding voters form a majority by themselves,
+        // which is never the case with two voters.
         let is_replaceable =
             matches!(position, Position::Leader { voters, answering } if answering > voters / 2);
         self.unprobed_rounds = if is_replaceable {
@@ -124,8 +128,8 @@ impl Table {
         }
     }
 
-    /// Names of the blank servers that should call this server and do not: this server's port is
-    /// closed to them, or its advertised address is wrong.
+    /// Names of the bootstrapping servers whose expected queries are not arriving. Either this
+    /// server's port is blocked for them, or its advertised address is wrong.
     pub fn not_calling(&self, now: Duration) -> BTreeSet<String> {
         let is_late = |at: Duration| now >= at + UNCALLED_AFTER;
         let late = self
@@ -134,7 +138,7 @@ impl Table {
         late.map(|row| row.member.says.name.to_string()).collect()
     }
 
-    /// The leader, if this server hears it but cannot connect to its port.
+    /// The leader, if this server receives its heartbeats but cannot connect to its port.
     pub fn unreachable_leader(&self, now: Duration) -> Option<&Leader> {
         let Position::Follower(leader) = &self.position else {
             return None;
@@ -142,8 +146,9 @@ impl Table {
         (now >= self.leader_silent_since? + LEADER_SILENT_AFTER).then_some(leader)
     }
 
-    /// The leaders of other servers that cannot connect to this server's port. A leader must be
-    /// named twice in a row: one that has just added this server has not called it yet.
+    /// The leaders that other servers report but that cannot connect to this server's port. A
+    /// leader must be reported in two consecutive rounds, because a leader that has only just added
+    /// this server may not have connected yet.
     pub fn unheard_leaders(&self, now: Duration) -> BTreeSet<Leader> {
         if self.position != Position::Leaderless || now < self.raft_called_at + UNCALLED_AFTER {
             return BTreeSet::new();
@@ -154,13 +159,14 @@ impl Table {
             .collect()
     }
 
-    /// Servers that are alive in gossip but do not answer: they hang, or their port is closed.
+    /// Servers that are alive in gossip but do not respond to probes, because they hang or their
+    /// port is blocked.
     pub fn silent(&self, now: Duration) -> BTreeSet<RaftId> {
         let is_silent = |row: &&Row| matches!(row.history.failure, Some((_, since)) if now >= since + SILENT_AFTER);
         self.alive().filter(is_silent).map(|row| row.id).collect()
     }
 
-    /// Whether a probe of this server has just failed because of TLS.
+    /// Whether the latest probe of `server` was recent and failed with a TLS error.
     pub fn fails_tls(&self, server: RaftId, now: Duration) -> bool {
         self.row(server).is_some_and(|Row { history, .. }| {
             let is_recent = history

@@ -1,4 +1,5 @@
-//! The rules that choose the reason, in the order given in the module documentation.
+//! The rules that choose which readiness reason the agent reports. [`crate::why`] explains their
+//! order.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use crate::types::Reason;
 /// A rule returns its reason if it applies.
 type Rule = fn(&Facts) -> Option<Said>;
 
-/// Reasons why a source found no agent, the most actionable first.
+/// Reasons why a join source found no agent, the most actionable first.
 const BY_WEIGHT: [Reason; 10] = [
     Reason::Misconfigured,
     Reason::Credentials,
@@ -23,14 +24,14 @@ const BY_WEIGHT: [Reason; 10] = [
     Reason::OnlySelf,
 ];
 
-/// The bootstrap's reasons that mean it is waiting for more servers.
+/// The reasons that mean the bootstrap is waiting for more servers.
 const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
 
 /// How long to wait for a source's first attempt before reporting other sources' failures. Most
 /// sources answer sooner, and the right reason must appear within 10 s.
 const FIRST_WORD: Duration = Duration::from_secs(2);
 
-/// Says which reason holds.
+/// Returns the reason that best explains why the agent is or is not ready.
 pub fn decide(facts: &Facts) -> Said {
     let rules: [Rule; 14] = [
         ending,
@@ -54,7 +55,8 @@ pub fn decide(facts: &Facts) -> Said {
         // Servers are known, but none has answered yet.
         .unwrap_or_else(|| Said::plain(Reason::Looking));
     match facts.strangers.first() {
-        // Only servers add the note: a client relays a server's reason, which already has it.
+        // Mention the refused agent only on servers. A client relays a server's message, which
+        // already includes the note.
         Some(stranger) if facts.is_server && WAITS.contains(&said.reason) => {
             words::besides(said, &stranger.line)
         }
@@ -113,8 +115,8 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     }
     let mut turned_away = refused_by_source(facts);
     let other_key = turned_away.find(|word| word.reason == Reason::KeyMismatch);
-    // If a majority only has another gossip key, the quorum is not lost, and the operator must not
-    // be told to recover without it.
+    // If a majority of voters is running but uses another gossip key, report the key mismatch.
+    // Reporting a lost quorum would wrongly advise the operator to recover without those voters.
     if let Some(word) = other_key
         .clone()
         .filter(|_| has_majority_another_key(facts))
@@ -152,7 +154,7 @@ fn cut_off(facts: &Facts) -> Option<Said> {
 }
 
 /// Reports a TLS mismatch. A rejected incoming connection counts only if this agent is waiting for
-/// other servers, because the caller may be one of them.
+/// other servers, because the remote peer may be one of them.
 fn sealed_off(facts: &Facts) -> Option<Said> {
     let waits = || {
         founding_says(
@@ -194,8 +196,8 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
 }
 
 fn turned_away(facts: &Facts) -> Option<Said> {
-    // A client that knows a server reports that server's reason, which says more than a refusal at
-    // one address.
+    // A client that knows a server reports that server's reason, which is more informative than a
+    // refusal from one address.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
@@ -231,7 +233,8 @@ fn alone(facts: &Facts) -> Option<Said> {
     if !facts.is_alone && !waits_for_sources {
         return None;
     }
-    // The bootstrap's own reason already names the silent addresses and counts the missing servers.
+    // If the bootstrap has a reason, prefer it to `PeersUnreachable` and `NoSources`: it already
+    // lists the unreachable addresses and counts the missing servers.
     let has_own_word = facts
         .founding
         .as_ref()
@@ -267,7 +270,7 @@ fn is_first_attempt(source: &Source) -> bool {
     source.doing.is_busy() && source.attempt <= 1 && source.failure.is_none()
 }
 
-/// Whether the bootstrap is waiting only for sources to answer.
+/// Whether the bootstrap is waiting only for results from join sources.
 fn waits_for_sources_only(facts: &Facts) -> bool {
     let is_source = |name: &String| facts.sources.iter().any(|source| source.name == *name);
     founding_says(facts, &[Reason::WaitingUnknownPeers])

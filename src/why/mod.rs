@@ -1,30 +1,32 @@
 //! Explains why this agent is not ready: picks one reason from the facts, with a message that names
 //! what is missing.
 //!
-//! Pure: facts in, one [`Said`] out. The agent gathers the facts, asks after every change, and
-//! shows the answer.
+//! This module does no I/O. After every change, the agent collects the [`Facts`], calls
+//! [`decide()`] and displays the resulting [`Said`].
 //!
 //! # Which reason holds
 //!
 //! The first rule that applies wins:
 //!
 //! 1. **Removed or leaving.** Nothing else matters then.
-//! 2. **Ready.** If this agent works, a refusal is the other agent's problem.
+//! 2. **Ready.** If this agent is working, a conflict with another agent is reported only by that
+//!    agent.
 //! 3. **Others refuse this agent** (another cluster, or its id or name is taken) and it has no
 //!    other live member; then **two known clusters** while it is in neither. Both are certain, and
 //!    waiting does not fix them.
-//! 4. **In a cluster.** With a leader, the agent is catching up. Without one, in order: a TLS
-//!    mismatch on the server port, or another gossip key at a majority of the voters (servers that
-//!    refuse us are not lost); a leader that cannot reach this server's port; a lost quorum; no
-//!    leader. Another key at a minority cannot be the cause and is only a note.
+//! 4. **In a cluster.** If there is a leader, the agent is catching up. Otherwise, in order: a TLS
+//!    mismatch on the server port, or a majority of the voters using another gossip key (they are
+//!    running, so the quorum is not lost); a leader that cannot reach this server's port; a lost
+//!    quorum; no leader. A minority with another key cannot be the cause, and is only mentioned in
+//!    a note.
 //! 5. **A TLS mismatch on a server port**, which blocks everything after it. A mismatch on an
 //!    incoming connection is reported only if this agent is otherwise just waiting for others.
 //! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
 //!    rules know**: a blocked proposal, a lost ledger, a cluster to join, conflicting settings, a
 //!    proposal in progress.
-//! 7. **An address refuses us** because of the gossip key, cluster, datacenter or name. That says
-//!    more than "a server is missing". Agents that we refused are the reason only if they could be
-//!    the missing servers; otherwise they are a note.
+//! 7. **A join is refused** because of the gossip key, cluster, datacenter or name, which is more
+//!    informative than "a server is missing". Agents that this agent refused are the reason only if
+//!    they could be the missing servers; otherwise they are mentioned in a note.
 //! 8. **Why no agent was found**, while this agent is alone or waits only for sources. The most
 //!    actionable failure comes first. A source's first attempt gets a moment to finish; if it
 //!    hangs, it is named next to the other sources' failures. If known addresses are silent, the
@@ -51,12 +53,12 @@ use std::time::Duration;
 
 use crate::types::{ClusterId, NodeId, Reason};
 
-/// A reason with its message.
+/// A readiness status: a reason code with its message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Said {
     /// The reason.
     pub reason: Reason,
-    /// One line with names and numbers; not the code.
+    /// A single-line message with the details. Does not include the reason code.
     pub line: String,
     /// The names, addresses or sources that are missing or blocking.
     pub missing: Vec<String>,
@@ -84,7 +86,7 @@ pub struct Facts {
     pub is_server: bool,
     /// The steps of this agent's leave so far, one line each; `None` if it is not leaving.
     pub leaving: Option<Vec<String>>,
-    /// This agent was taken out of its cluster, for good.
+    /// Set if this agent was permanently removed from its cluster.
     pub removed: Option<Said>,
     /// The cluster this agent is in.
     pub cluster: Option<ClusterId>,
@@ -92,12 +94,12 @@ pub struct Facts {
     pub is_alone: bool,
     /// Whether this agent is a server that knows a leader.
     pub is_led: bool,
-    /// This agent has applied what was committed when it came to know its leader, and its node is
-    /// in the catalogue.
+    /// This agent has applied all entries that were committed when it learned of its leader, and
+    /// its node is registered in the catalogue.
     pub is_current: bool,
-    /// The last refusal of this agent by others.
+    /// Why another agent most recently refused this agent.
     pub refusal: Option<Said>,
-    /// This agent is in no cluster and has found two.
+    /// Set if this agent is in no cluster and has discovered two clusters.
     pub ambiguity: Option<Said>,
     /// Agents that this agent recently refused because of their id, name or datacenter, without
     /// duplicates.
@@ -112,7 +114,7 @@ pub struct Facts {
     pub tls_caller: Option<Said>,
     /// The state of the bootstrap; `None` on a client.
     pub founding: Option<Said>,
-    /// The voters of its cluster.
+    /// The voters of this server's cluster.
     pub voters: Vec<Voter>,
     /// Servers that are alive in gossip and should have connected to this server's port, but have
     /// not.
@@ -124,12 +126,12 @@ pub struct Facts {
     pub leader_unreached: Option<Said>,
     /// Names of the other servers that are alive in gossip.
     pub servers: Vec<String>,
-    /// Known servers that are not alive: the name, and a text with address and status.
+    /// Known servers that are not alive, each as its name and a string with its address and status.
     pub gone: Vec<(String, String)>,
     /// On a client: the reason that a server last reported, or why no server answered. `None`
     /// before the first result.
     pub told: Option<Result<Told, String>>,
-    /// The sources of addresses.
+    /// The status of each join source.
     pub sources: Vec<Source>,
 }
 
@@ -138,13 +140,13 @@ pub struct Facts {
 pub struct Voter {
     /// The voter's name.
     pub name: String,
-    /// Where the voter is, as raft knows it.
+    /// The voter's IP address in the raft configuration.
     pub ip: IpAddr,
     /// The voter is alive in gossip.
     pub is_alive: bool,
 }
 
-/// The reason that a server reported to a client.
+/// The readiness status that a server reported to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
     /// The server's address.
@@ -154,7 +156,7 @@ pub struct Told {
 }
 
 impl Told {
-    /// The server serves.
+    /// Whether the server is ready to serve requests.
     pub fn is_ready(&self) -> bool {
         self.said.reason == Reason::Ready
     }
@@ -171,49 +173,50 @@ impl Told {
 /// The status of a join source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
-    /// What the operator wrote, secrets masked.
+    /// The source as configured, with secrets masked.
     pub name: String,
     /// What the source is doing.
     pub doing: Doing,
-    /// Attempts in this round.
+    /// Number of attempts in the current round of lookups.
     pub attempt: u32,
     /// How long the current attempt has been running; `None` between attempts.
     pub busy_for: Option<Duration>,
     /// Why the source's last attempt failed, if it did.
     pub failure: Option<Reason>,
-    /// The last error, in full; empty if there was none, or if the reason says it all.
+    /// The full text of the last error. Empty if there was no error, or if it adds nothing to
+    /// `failure`.
     pub error: String,
-    /// Addresses that answered and refused, at the source's last attempt.
+    /// The addresses whose agents refused the join in the source's last attempt.
     pub refused: Vec<Refused>,
     /// How long ago the source's last attempt failed.
     pub failed_ago: Option<Duration>,
-    /// When the next attempt begins.
+    /// The time until the next attempt.
     pub next_in: Option<Duration>,
 }
 
-/// The last good answer of a source.
+/// The result of a join source's last successful lookup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// How many addresses the source listed, this agent's own among them.
+    /// How many addresses the source listed, including this agent's own.
     pub count: usize,
-    /// The answer was complete.
+    /// No part of the lookup failed.
     pub is_complete: bool,
-    /// Parts that could not be read.
+    /// The parts of the lookup that failed.
     pub gaps: Vec<Gap>,
-    /// The first addresses of the answer.
+    /// The first few addresses in the result.
     pub addresses: Vec<String>,
-    /// How long ago the source gave this answer.
+    /// The time since the lookup.
     pub ago: Duration,
 }
 
-/// A part of a source that could not be read.
+/// A failed part of an otherwise successful lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     /// The part, such as `page 3`.
     pub part: String,
-    /// What sort of failure it was.
+    /// The kind of failure.
     pub kind: String,
-    /// The error, in full.
+    /// The full error message.
     pub error: String,
 }
 
@@ -232,14 +235,14 @@ pub struct Founding {
     pub cluster: Option<ClusterId>,
 }
 
-/// The reason that one server reports, or why it could not be asked.
+/// The readiness status that one server reports, or why the query failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerWord {
     /// The server's name.
     pub name: String,
     /// The server's node id.
     pub node_id: NodeId,
-    /// Where the server was asked.
+    /// The address that was queried.
     pub address: SocketAddr,
     /// The server's reason, or the error of the request.
     pub said: Result<Said, String>,
@@ -248,7 +251,7 @@ pub struct ServerWord {
 /// What a source is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doing {
-    /// The source is being asked for addresses.
+    /// The source is being queried for addresses.
     Resolving,
     /// The source's addresses are being tried.
     Joining,
@@ -261,12 +264,12 @@ pub enum Doing {
 }
 
 impl Doing {
-    /// An attempt is under way.
+    /// Whether an attempt is in progress.
     pub const fn is_busy(self) -> bool {
         matches!(self, Self::Resolving | Self::Joining)
     }
 
-    /// The word that is shown.
+    /// The name of this state, as shown to operators.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Resolving => "resolving",
@@ -278,13 +281,13 @@ impl Doing {
     }
 }
 
-/// An address that answered and refused.
+/// An address whose agent was reachable but refused the join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
     /// The address.
     pub address: String,
     /// The cause.
     pub reason: Reason,
-    /// The error, in full.
+    /// The full error message.
     pub error: String,
 }

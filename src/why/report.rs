@@ -1,14 +1,15 @@
-//! The report for operators: the reason, since when it applies, and the status of each source.
+//! The readiness report for operators: the current reason, how long it has applied, and the status
+//! of each join source.
 
 use std::time::Duration;
 
 use super::{Founding, Listing, Said, Source};
 use crate::types::Reason;
 
-/// The answer to why the agent is or is not ready.
+/// Explains why the agent is or is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// The reason in words.
+    /// The reason code and its message.
     pub said: Said,
     /// How long this reason code has applied, even if its message changed.
     pub held: Duration,
@@ -18,7 +19,7 @@ pub struct Report {
     pub is_formed: bool,
     /// The agent's main loop has run recently.
     pub is_live: bool,
-    /// The sources of addresses.
+    /// The status of each join source.
     pub sources: Vec<Source>,
 }
 
@@ -26,19 +27,19 @@ pub struct Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Details {
-    /// The last answer of each source, in the order of [`Report::sources`]; none if it gave none.
+    /// The last successful lookup of each source, if any, in the order of [`Report::sources`].
     pub listings: Vec<Option<Listing>>,
-    /// The bootstrap that the agent waits for; none on a client, and once there is a cluster.
+    /// The progress of the bootstrap; `None` on a client, and once a cluster exists.
     pub founding: Option<Founding>,
 }
 
 impl Report {
-    /// The agent serves requests.
+    /// Whether the agent is ready to serve requests.
     pub fn is_ready(&self) -> bool {
         self.said.reason == Reason::Ready
     }
 
-    /// Code and line, as probes, the log and a service manager show them.
+    /// Formats the status as `code: message`, for health probes, the log and the service manager.
     pub fn line(&self) -> String {
         format!("{}: {}", self.said.reason, self.said.line)
     }

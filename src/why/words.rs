@@ -1,15 +1,15 @@
-//! The messages for reasons that no other module can describe.
+//! Builds the readiness messages that other modules do not supply ready-made.
 
 use std::time::Duration;
 
 use super::{Facts, Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason};
 
-/// How many names a message lists; the rest are only counted.
+/// Maximum number of names listed in a message. The rest appear as "N more".
 const NAMES_SHOWN: usize = 8;
 
-/// Thresholds for reporting how long a lookup has been running, longest first. Its deadline is
-/// 30 s.
+/// The steps to which a slow lookup's running time is rounded down in messages, longest first. A
+/// lookup times out after 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),
@@ -17,7 +17,7 @@ const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(2),
 ];
 
-/// A reason that applies to these sources, with their names.
+/// The default message for `reason`, followed by the names of the affected join sources.
 pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let line = match missing.as_slice() {
@@ -56,7 +56,7 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     said
 }
 
-/// Appends a note that is not the reason itself.
+/// Appends a secondary note to the message, leaving the reason code unchanged.
 pub(super) fn besides(mut said: Said, note: &str) -> Said {
     said.line = format!("{}; besides, {note}", said.line);
     said
@@ -106,7 +106,7 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
     }
 }
 
-/// The message when the agent serves.
+/// The message when the agent is ready.
 pub(super) fn ready(facts: &Facts) -> Said {
     let line = match facts.cluster {
         Some(cluster) => format!("in cluster {cluster}"),
@@ -131,7 +131,7 @@ pub(super) fn port_unreached(not_calling: &[String]) -> Said {
     }
 }
 
-/// What a server said to a client.
+/// The message when a client relays a server's status.
 pub(super) fn told(told: &Told) -> Said {
     Said {
         line: format!("the server at {} says: {}", told.by, told.said.line),
@@ -163,7 +163,7 @@ pub(super) fn servers_silent(servers: &[String], error: &str) -> Said {
     }
 }
 
-/// Writes the first few of a list, and how many more there are.
+/// Joins the first `NAMES_SHOWN` items with commas, followed by "N more" for the rest.
 fn list(items: &[String]) -> String {
     let mut shown: Vec<String> = items.iter().take(NAMES_SHOWN).cloned().collect();
     let more = items.len().saturating_sub(NAMES_SHOWN);

@@ -1,5 +1,5 @@
-//! The clusters that a blank agent (one without a cluster id) has met. If there are two, it joins
-//! neither.
+//! Tracks the clusters that an agent has been in contact with before it has a cluster id of its
+//! own. An agent that finds two clusters joins neither.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
-/// How long a cluster is remembered. Chosen: idle sources are asked every five minutes, and two
-/// lookups in a row must find only one cluster.
+/// How long a cluster is remembered after the last contact. Idle join sources are queried every
+/// five minutes, so a cluster is forgotten only after two consecutive lookups have missed it.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
-/// One member of each cluster, and when it was met.
+/// One member of each cluster, and the time of the last contact.
 #[derive(Debug, Default)]
 pub(super) struct MetClusters(BTreeMap<ClusterId, (Record, Instant)>);
 
@@ -27,7 +27,7 @@ impl MetClusters {
         }
     }
 
-    /// The clusters that were met recently. Forgets the others.
+    /// Drops expired entries and returns the remaining clusters.
     pub(super) fn recent(&mut self, now: Instant) -> impl Iterator<Item = ClusterId> {
         self.0
             .retain(|_, (_, at)| now.saturating_duration_since(*at) < REMEMBERED_FOR);

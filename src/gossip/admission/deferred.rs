@@ -1,8 +1,9 @@
-//! Member lists that a blank agent received before its own join sources answered (ADR 18).
+//! Holds member lists that an agent without a cluster receives before its own join sources have
+//! returned a result (ADR 18).
 //!
-//! Until they have answered, no caller may add this agent to its cluster: the caller may be looking
-//! for the previous owner of this IP address. A deferred list still proves that a cluster exists,
-//! so this agent does not bootstrap another one.
+//! Until then, a remote peer must not add this agent to its cluster, because the peer may be
+//! looking for the previous owner of this IP address. A deferred list still proves that a cluster
+//! exists, so this agent does not bootstrap a second cluster.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::{MemberList, Record};
 use crate::types::{Announcement, ClusterId};
 
-/// The most records kept of one list; the others come with the next push/pull.
+/// Maximum number of records kept per member list. The rest arrive with the next push/pull.
 const RECORDS_MAX: usize = 64;
 
-/// The newest list of each cluster.
+/// The newest deferred member list from each cluster.
 #[derive(Debug, Default)]
 pub(super) struct Deferred(BTreeMap<ClusterId, MemberList>);
 
@@ -28,7 +29,7 @@ impl Deferred {
         }
     }
 
-    /// Keeps a single announcement, unless there is a list of its cluster.
+    /// Defers a single announcement, unless a member list from its cluster is already deferred.
     pub(super) fn add(&mut self, says: Announcement, renewal: u32) {
         if says.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
             let (from, others) = (Record::alive(says, renewal), Vec::new());

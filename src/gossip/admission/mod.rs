@@ -1,11 +1,12 @@
 //! Decides whether a received member list or announcement is merged, deferred or refused.
 //!
-//! The sender of a list is checked first; a conflict with it refuses the push/pull on both sides.
-//! A conflict with another member of its list skips only that member.
+//! The sender of a list is checked first. If the sender conflicts with this agent or a known
+//! member, the push/pull fails on both sides. If another member in the list conflicts, only that
+//! member is skipped.
 //!
-//! A blank agent that has met two clusters is *ambiguous*. It sends no datagrams, because it would
-//! introduce the blank agents of each cluster to the other one. Its member list names one member of
-//! each cluster, so that both refuse it.
+//! An agent that has no cluster id and has been in contact with two clusters is *ambiguous*. It
+//! sends no datagrams, because they would leak new agents from each cluster into the other. The
+//! member list that it sends contains one member of each cluster, so that both clusters refuse it.
 
 mod clusters;
 mod deferred;
@@ -21,13 +22,14 @@ use super::table::{List, Table, Update, rules};
 use super::wire::{MemberList, News, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 
-/// The most clusters that are remembered. Two are already enough to prevent joining any.
+/// Maximum number of clusters to track. An agent that knows of two already joins neither, so a
+/// small limit is enough.
 const CLUSTERS_MAX: usize = 4;
 
-/// What a blank agent knows of clusters, apart from its member list.
+/// What an agent without a cluster id knows about existing clusters, beyond its member list.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// The deferred lists; `Some` until the agent's own join sources have answered.
+    /// The deferred member lists; `Some` until the agent's own join sources have returned a result.
     deferred: Option<Deferred>,
     met: MetClusters,
     /// The result of the last [`Self::is_ambiguous`].
@@ -35,12 +37,14 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Defers lists and announcements that name a cluster, until [`Self::open`].
+    /// Starts deferring member lists and announcements that carry a cluster id, until
+    /// [`Self::open`].
     pub(crate) fn reserve(&mut self) {
         self.deferred.get_or_insert_default();
     }
 
-    /// Stops deferring. Returns the lists to merge: none if the sources have led to a cluster.
+    /// Stops deferring and returns the deferred lists to merge. Discards them instead if this agent
+    /// has already found a cluster through its join sources.
     pub(crate) fn open(&mut self, list: &List) -> Vec<MemberList> {
         let wanted = self.deferred.take().filter(|_| list.cluster().is_none());
         wanted.unwrap_or_default().into_lists()
@@ -50,8 +54,9 @@ impl Admission {
         self.deferred.is_some() && list.cluster().is_none()
     }
 
-    /// Keeps a list for later if it comes too early; otherwise gives it back. A sender with this
-    /// agent's node id is never deferred, because both have to learn of the conflict.
+    /// Defers a cluster's member list and returns `None` if this agent is still waiting for its
+    /// join sources. Otherwise returns the list for merging. A list from a sender with this agent's
+    /// node id is never deferred, because both agents have to learn of the conflict.
     pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
         let is_early = self.is_deferring(list)
             && theirs.from.says.node_id != list.own().node_id
@@ -63,15 +68,16 @@ impl Admission {
         None
     }
 
-    /// Keeps an announcement for later if it names a cluster.
+    /// Defers an announcement if it carries a cluster id.
     pub(crate) fn defer_news(&mut self, news: News) {
         if let (Some(deferred), News::Says { says, renewal }) = (&mut self.deferred, news) {
             deferred.add(says, renewal);
         }
     }
 
-    /// Whether this agent is blank and knows two clusters. The cluster of its list counts too: it
-    /// may have come from another blank agent, without any meeting.
+    /// Whether this agent has no cluster id and knows of two clusters. The cluster found in the
+    /// member list counts too, because this agent may have learned of its members indirectly,
+    /// through another agent without a cluster id.
     pub(crate) fn is_ambiguous(&mut self, now: Instant, list: &List) -> bool {
         let mut clusters = self.met.recent(now).chain(list.cluster());
         let first = clusters.next();
@@ -83,7 +89,8 @@ impl Admission {
         self.was_ambiguous
     }
 
-    /// The clusters that a blank agent knows from push/pulls, deferred lists and waiting claims.
+    /// The clusters known from push/pulls, deferred lists and the announcements held in
+    /// `table.claims`. Empty once this agent has a cluster id.
     pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
         if table.list.own().cluster.is_some() {
             return BTreeSet::new();
@@ -114,7 +121,8 @@ impl Admission {
         Some(MemberList { from, others })
     }
 
-    /// Applies or defers the news of a datagram. Returns the members whose entries changed.
+    /// Applies or defers the announcements and leave intents from a datagram. Returns the members
+    /// whose entries changed.
     pub(crate) fn apply_news(&mut self, table: &mut Table, news: Vec<News>) -> BTreeSet<NodeId> {
         let mut changed = BTreeSet::new();
         let is_deferring = self.is_deferring(&table.list);
@@ -179,12 +187,13 @@ impl Admission {
         Ok(())
     }
 
-    /// Acts on a partner's refusal of this agent.
+    /// Handles a push/pull response in which the remote agent refuses this agent.
     pub(crate) fn refused(&mut self, now: Instant, table: &mut Table, conflict: &Conflict) {
         let Party { addr, node_id, .. } = conflict.theirs;
         let is_direct = conflict.refused_by == Some(RefusedBy::Other);
         match (conflict.kind, is_direct) {
-            // A third member knows another holder of this node id or name: ask the holder itself.
+            // The refusal came from a third member, which lists another agent with this node id or
+            // name. Contact that agent directly to confirm the conflict.
             (ConflictKind::NodeId, false) => table.follow_ups.conflicting = Some(addr),
             (ConflictKind::NodeName, false) => table.follow_ups.same_name = Some(addr).zip(node_id),
             (
@@ -202,7 +211,8 @@ impl Admission {
     }
 }
 
-/// Prunes a member that is listed as blank and has joined another cluster since.
+/// Prunes a member that is listed without a cluster id, if the conflict shows that it has since
+/// joined another cluster.
 fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     let theirs = &conflict.theirs;
     if conflict.kind == ConflictKind::Cluster
@@ -215,7 +225,8 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     }
 }
 
-/// A record with what a refusal says about a member. It is incomplete and never enters the table.
+/// Builds a record from one party of a conflict. The record is incomplete, so it is never added to
+/// the member table.
 fn as_record(party: &Party) -> Option<Record> {
     let says = Announcement {
         node_id: party.node_id?,

@@ -1,5 +1,5 @@
-//! What foca needs from its user: a codec, a broadcast handler, a runtime that collects its output,
-//! and a configuration.
+//! Integrates the `foca` SWIM library: provides its codec, broadcast handler and configuration, and
+//! a runtime that collects its output.
 //!
 //! The codec hides from foca all members that the table has not admitted.
 
@@ -24,18 +24,18 @@ pub(crate) type Foca = foca::Foca<Identity, Codec, StdRng, NewsHandler>;
 /// `GossipNodes` and `IndirectChecks`).
 const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
-/// The least number of times that one update is sent. By SWIM's formula a pool of three would
-/// send it twice, and one lost datagram would leave a member without it.
+/// Minimum number of times an update is sent. SWIM's formula gives only two transmissions in a
+/// cluster of three, so a single lost datagram could make a member miss the update.
 const TRANSMISSIONS_MIN: u8 = 10;
 
-/// Extra transmissions for each doubling of the cluster. With a value of 2, one of fifty agents
-/// missed a failure.
+/// Extra transmissions for each doubling of the cluster size. A value of 2 proved too low: in a
+/// cluster of fifty, one agent never heard of a member's failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
-/// The suspicion timeout grows only beyond this many doublings of the cluster.
+/// The suspicion timeout is constant until log2 of the cluster size exceeds this value.
 const SUSPICION_DOUBLINGS: u32 = 6;
 
-/// Makes the failure detector of a new agent.
+/// Creates the foca instance for an agent that has just started.
 pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &SharedTable) -> Foca {
     let codec = Codec {
         table: table.clone(),
@@ -109,7 +109,7 @@ impl foca::Runtime<Identity> for Output {
     }
 }
 
-/// Why a datagram was not read.
+/// Why the codec rejected a datagram.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
     #[error("malformed datagram")]
@@ -128,8 +128,8 @@ pub(crate) struct Codec {
 impl foca::Codec<Identity> for Codec {
     type Error = CodecError;
 
-    /// Encoding a header is the only place where foca reveals its own incarnation, which a
-    /// push/pull has to carry.
+    /// Also copies this agent's incarnation number to the member table, because push/pulls need it
+    /// and foca exposes it nowhere else.
     fn encode_header(
         &mut self,
         header: &Header<Identity>,
@@ -149,8 +149,9 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)?;
         let mut table = self.table.lock();
         if !table.list.contains(&header.src) {
-            // If the datagram is for the previous owner of this address, calling its sender back
-            // would draw a blank agent into the wrong cluster.
+            // Schedule a push/pull with the sender only if the datagram is addressed to this agent.
+            // It may be meant for the previous owner of this address, and contacting its sender
+            // could then pull a new agent into the wrong cluster.
             if header.dst.node_id == table.list.own().node_id {
                 table.pending.unknown_sender = Some(header.src.addr);
             }
@@ -170,7 +171,8 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)
     }
 
-    /// Replaces an update about an unknown member by a harmless one: that the sender is alive.
+    /// Hides unknown members from foca: an update about such a member is replaced with a no-op
+    /// update stating that the sender is alive.
     fn decode_member(&mut self, buf: impl Buf) -> Result<foca::Member<Identity>, CodecError> {
         let member: foca::Member<Identity> = PostcardCodec
             .decode_member(buf)
@@ -183,7 +185,8 @@ impl foca::Codec<Identity> for Codec {
     }
 }
 
-/// Identifies queued news: newer news of the same kind about the same member replaces it.
+/// Identifies a queued broadcast. A newer broadcast of the same kind about the same member replaces
+/// the queued one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NewsKey {
     node_id: NodeId,
@@ -196,7 +199,8 @@ impl foca::Invalidates for NewsKey {
     }
 }
 
-/// Lets foca broadcast this agent's queue. Received news is handled by [`read_news`] instead.
+/// Lets foca broadcast the [`News`] that this agent queues. Received items are ignored here and
+/// handled by [`read_news`] instead.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NewsHandler;
 
@@ -244,8 +248,8 @@ pub(crate) fn encode_ping(
     Some(payload)
 }
 
-/// The news in a payload; none if the payload is malformed or for another node. Items of an unknown
-/// kind are skipped.
+/// Parses the [`News`] items piggybacked on a payload, skipping items of an unknown kind. Returns
+/// nothing if the payload is malformed or addressed to another node.
 ///
 /// News is read before foca sees the payload, because it may contain the announcement that admits
 /// the sender. That is common when many agents join at once.
@@ -253,7 +257,8 @@ pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
     items(payload, own).flat_map(parse_news).collect()
 }
 
-/// The items that follow foca's own data in a payload for this agent.
+/// Iterates over the raw items piggybacked after foca's own data. Yields nothing unless the payload
+/// is addressed to `own`.
 pub(super) fn items(mut rest: &[u8], own: NodeId) -> impl Iterator<Item = &[u8]> {
     let header = take_header(&mut rest).filter(|header| header.dst.node_id == own);
     let is_valid = header
@@ -261,7 +266,7 @@ pub(super) fn items(mut rest: &[u8], own: NodeId) -> impl Iterator<Item = &[u8]>
     std::iter::from_fn(move || take_item(&mut rest).filter(|_| is_valid))
 }
 
-/// Appends an item to a payload of foca's, if there is room.
+/// Appends a length-prefixed item to a foca payload, if there is room.
 pub(super) fn add_item(payload: &mut Vec<u8>, item: &[u8]) {
     if let Ok(len) = u16::try_from(item.len())
         && payload.len() + size_of::<u16>() + item.len() <= PAYLOAD_BYTES_MAX
@@ -271,7 +276,7 @@ pub(super) fn add_item(payload: &mut Vec<u8>, item: &[u8]) {
     }
 }
 
-/// Skips the updates about members, which come before the news.
+/// Skips foca's membership updates, which precede the piggybacked items.
 fn skip_updates(rest: &mut &[u8]) -> Option<()> {
     let count = rest.try_get_u16().ok()?;
     for _ in 0..count {
@@ -280,7 +285,7 @@ fn skip_updates(rest: &mut &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Takes one item with its length in front.
+/// Reads one length-prefixed item and advances `rest`.
 fn take_item<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let len = usize::from(rest.try_get_u16().ok()?);
     let (item, after) = rest.split_at_checked(len)?;

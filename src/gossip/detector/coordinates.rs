@@ -14,7 +14,7 @@ use crate::gossip::table::List;
 use crate::gossip::wire::Position;
 use crate::types::{Coordinate, NodeId, Real};
 
-/// The target and the number of a probe.
+/// The target and sequence number of a probe.
 type Probe = (NodeId, u8);
 
 /// This agent's coordinate and the measurements behind it.
@@ -23,7 +23,7 @@ pub(crate) struct Coordinates {
     vivaldi: Vivaldi,
     /// The probe in flight, and when it was sent.
     probe: Option<(Probe, Instant)>,
-    /// The last three round trips to each member.
+    /// The last three round-trip times to each member.
     recent: BTreeMap<NodeId, [Duration; 3]>,
 }
 
@@ -48,8 +48,9 @@ impl Coordinates {
         }
     }
 
-    /// Looks at an outgoing payload. Pings with the number 0 are not timed: they are repeated, so an
-    /// acknowledgement may belong to any of them.
+    /// Starts timing an outgoing ping, or appends this agent's position to an outgoing ack. Pings
+    /// with sequence number 0 are not timed: they are sent repeatedly, so an ack cannot be matched
+    /// to one ping.
     pub(super) fn sending(&mut self, now: Instant, payload: &mut Vec<u8>) {
         let header = adapter::take_header(&mut payload.as_slice());
         match header.map(|it| (it.dst.node_id, it.message)) {
@@ -59,7 +60,8 @@ impl Coordinates {
         }
     }
 
-    /// Takes a measurement if the payload acknowledges the probe and has a position.
+    /// Updates the coordinate if the payload acknowledges the probe in flight and carries the
+    /// sender's position.
     pub(super) fn received(&mut self, now: Instant, header: &Header<Identity>, payload: &[u8]) {
         let from = header.src.node_id;
         if let Message::Ack(number) = header.message
@@ -71,7 +73,7 @@ impl Coordinates {
             let recent = self.recent.entry(from).or_insert([rtt; 3]);
             let [a, b, _] = *recent;
             *recent = [rtt, a, b];
-            // A busy processor only adds delay, so the shortest time is closest to the network's.
+            // CPU load can only add delay, so the minimum is the best estimate of network latency.
             self.vivaldi
                 .update(&position, rtt.min(a).min(b).as_secs_f64());
         }

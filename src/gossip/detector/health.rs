@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-/// A timer that fires later than this means that the agent is overloaded: half the probe timeout.
+/// A timer that fires more than this late indicates that the agent is overloaded. The value is half
+/// the default probe timeout.
 pub(super) const LATE: Duration = Duration::from_millis(250);
 
 /// The worst score (memberlist's `AwarenessMaxMultiplier`).
 const WORST: u8 = 8;
 
-/// A score that rises in each second with a late timer, and falls in each other second.
+/// An overload score. Each second it rises by one if a timer fired late, and otherwise falls by
+/// one.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     score: u8,

@@ -1,5 +1,6 @@
-//! The failure detector: foca's SWIM, with a ring probe, suspicions that are checked over TCP, and
-//! local health. News is piggybacked on its datagrams.
+//! The failure detector: SWIM as implemented by `foca`, extended with a probe of the next member by
+//! node id (`ring`), TCP checks of suspects (`suspicion`) and overload awareness (`health`).
+//! Announcements and leave intents are piggybacked on its datagrams.
 
 mod adapter;
 mod coordinates;
@@ -82,8 +83,9 @@ impl Detector {
         self.swim.receive(payload)
     }
 
-    /// Runs the timers that are due. Returns whether the tick may be run now, ahead of its time: from
-    /// then on it shares one wake-up per second with the random probe.
+    /// Runs the timers that are due. Returns `true` if the caller may run the periodic tick early.
+    /// That aligns the tick with foca's random probe, so an idle agent wakes once a second instead
+    /// of twice.
     pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) -> bool {
         let mut has_probed = false;
         while let Some((at, due)) = self.timers.pop(now) {
@@ -101,7 +103,8 @@ impl Detector {
         has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
     }
 
-    /// Once a second: suspects the member that did not answer the ring probe, and starts the next.
+    /// Runs once a second. Suspects the target of the last ring probe if it did not respond, and
+    /// starts the next ring probe.
     pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
         self.health.tick();
         let silent = std::mem::take(&mut self.ring).awaited();
@@ -134,7 +137,8 @@ impl Detector {
         true
     }
 
-    /// Ends a step: gossips if a round is due, sets foca's timers, and returns the payloads to send.
+    /// Finishes a state machine step: gossips if a round is due, sets foca's timers, and returns
+    /// the payloads to send.
     pub(crate) fn flush(
         &mut self,
         now: Instant,
@@ -167,7 +171,8 @@ impl Detector {
         payloads
     }
 
-    /// Takes the result of a suspect's check. Returns whether the suspicion was still open.
+    /// Handles the result of a TCP check of a suspect. Returns whether the member was still
+    /// suspected.
     pub(crate) fn checked(&mut self, now: Instant, suspect: &Identity, check: Check) -> bool {
         let open = self.suspicions.get_mut(&suspect.node_id);
         let Some(suspicion) = open.filter(|it| it.member.id() == suspect) else {
@@ -192,8 +197,8 @@ impl Detector {
         }
     }
 
-    /// Ends a suspicion that is refuted or confirmed. Otherwise pings the suspect, and returns the
-    /// next check if it is due.
+    /// Handles a suspicion's timer. Closes the suspicion if it was refuted or confirmed. Otherwise
+    /// pings the suspect again, and returns a TCP check to run if one is due.
     fn pursue(&mut self, now: Instant, delay: Duration, suspect: Identity) -> Option<Call> {
         let (current, timeout) = (self.swim.member(suspect.node_id), self.suspicion_timeout());
         let open = self.suspicions.get_mut(&suspect.node_id);

@@ -1,21 +1,22 @@
-//! When to gossip: at once when there is news, then quickly, then slowly, and not at all when the
-//! queue is empty.
+//! Schedules gossip rounds. A new update is sent immediately, then in a few quick rounds, then at a
+//! slower interval until the broadcast queue is empty.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The shortest time between two rounds, so that the news of many joins share datagrams.
+/// Minimum interval between gossip rounds, so that updates from many joins are batched into few
+/// datagrams.
 const SHORT: Duration = Duration::from_millis(20);
 
-/// The time between rounds once the news is old (memberlist's `GossipInterval`).
+/// The interval after the quick rounds are used up (memberlist's `GossipInterval`).
 const LONG: Duration = Duration::from_millis(200);
 
-/// The number of quick rounds. Each goes to three members, which pass the news on at once, so four
-/// rounds reach all members of a small cluster.
+/// Number of quick rounds after a new update. Each round goes to three members, which forward the
+/// update immediately, so four rounds reach all members of a small cluster.
 const QUICK_ROUNDS: u8 = 4;
 
-/// Decides when the next round is.
+/// Decides when the next gossip round is due.
 #[derive(Debug)]
 pub(super) struct Pace {
     last: Instant,
@@ -43,7 +44,7 @@ impl Pace {
         self.next
     }
 
-    /// Whether a round is due. If so, it counts as done.
+    /// Returns whether a round is due, and if so records it as sent.
     pub(super) fn take_round(&mut self, now: Instant) -> bool {
         if now < self.due() {
             return false;
@@ -53,7 +54,7 @@ impl Pace {
         true
     }
 
-    /// Sets the next round, or none if there is nothing to say.
+    /// Schedules the next round, or cancels it if there is nothing to send.
     pub(super) fn plan(&mut self, has_news: bool) {
         self.next = has_news.then(|| self.due());
     }

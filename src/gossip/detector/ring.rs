@@ -9,7 +9,8 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::List;
 use crate::types::NodeId;
 
-/// With fewer other members than this, random probes reach each of them often enough.
+/// Minimum number of other live members for the ring probe to run. In a smaller cluster, random
+/// probes reach each member often enough.
 const OTHERS_MIN: usize = 3;
 
 /// The ping that has not been answered yet, if any.
@@ -20,7 +21,8 @@ pub(super) struct RingProbe {
 }
 
 impl RingProbe {
-    /// A probe of this agent's successor, which is pinged once more at `retry`.
+    /// Starts a probe of the next live member by node id. If it has not responded by `retry`, it is
+    /// pinged once more.
     pub(super) fn start(list: &List, retry: Instant) -> Self {
         let own = list.own().node_id;
         let after = list.alive_others().filter(|it| it.says.node_id > own);
@@ -40,14 +42,14 @@ impl RingProbe {
         self.retry
     }
 
-    /// Any datagram of the probed member counts as its answer.
+    /// Records a received datagram. Any datagram from the probed member completes the probe.
     pub(super) fn received_from(&mut self, sender: NodeId) {
         if self.awaited.is_some_and(|it| it.node_id == sender) {
             *self = Self::default();
         }
     }
 
-    /// The member to ping again, if that is due.
+    /// Returns the member to ping again, if the retry is due.
     pub(super) fn take_retry(&mut self, now: Instant) -> Option<Identity> {
         self.retry.take_if(|at| now >= *at).and(self.awaited)
     }

@@ -1,8 +1,8 @@
 //! Suspicion: the time between an unanswered probe and the verdict that a member has failed.
 //!
-//! The suspect gets pings that name the suspicion, so that it refutes it if one arrives. It is also
-//! checked over TCP, because lost datagrams are not a failure. The result of that check decides how
-//! long the suspicion lasts.
+//! The suspect is sent pings that carry the suspicion, so that it can refute it as soon as one ping
+//! arrives. The suspect is also checked over TCP, because lost datagrams alone do not prove a
+//! failure. The result of that check determines how long the suspicion lasts.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::gossip::config::Tuning;
 use crate::gossip::error::GossipError;
 use crate::gossip::identity::Identity;
 
-/// How often a suspect is pinged: ten times in 2 s. With a quarter of all datagrams lost, all ten
-/// round trips fail once in 4,000 times.
+/// The interval between pings to a suspect, which gives ten pings in 2 s. At 25% packet loss, the
+/// chance that all ten round trips fail is 1 in 4,000.
 pub(super) const PING_EVERY: Duration = Duration::from_millis(200);
 
-/// The time from a refused connection to the verdict. A live member whose TCP port is blocked gets
-/// two pings in that time.
+/// How long after a refused TCP connection the suspect is declared failed. A live member whose TCP
+/// port is blocked gets two UDP pings in that time, and can refute the suspicion.
 const REFUSED_FOR: Duration = Duration::from_millis(400);
 
 /// The result of checking a suspect over TCP.
@@ -28,11 +28,12 @@ const REFUSED_FOR: Duration = Duration::from_millis(400);
 pub(crate) enum Check {
     /// The suspect answered.
     Answered,
-    /// The port is closed, or another agent has it.
+    /// The port is closed, or another agent is listening on it.
     Gone,
-    /// The connection was accepted but not answered, as by a paused process.
+    /// The connection was accepted but no response came, for example because the process is
+    /// suspended.
     Silent,
-    /// The host did not answer.
+    /// The host could not be reached.
     Unreachable,
 }
 
@@ -90,12 +91,14 @@ impl Suspicion {
         }
     }
 
-    /// Starts over after this agent was paused: a refutation may be waiting in its socket.
+    /// Restarts the timeout after this agent itself has stalled, because a refutation may be
+    /// waiting unread in its socket.
     pub(super) fn restart(&mut self, now: Instant, timeout: Duration) {
         (self.deadline, self.is_refused, self.next_check) = (now + timeout, false, Some(now));
     }
 
-    /// Whether a connection was refused and the time for a refutation is over.
+    /// Whether the suspect refused a TCP connection and then failed to refute the suspicion in
+    /// time.
     pub(super) fn is_confirmed(&self, now: Instant) -> bool {
         self.is_refused && now >= self.deadline
     }

@@ -1,4 +1,5 @@
-//! The SWIM protocol, run by foca: membership updates and news go in, payloads and timers come out.
+//! Wraps foca's SWIM implementation. It takes membership updates and broadcasts, and produces
+//! payloads to send and timers to set.
 
 use foca::{Header, Identity as _, Member, State, Timer};
 use rand::rngs::StdRng;
@@ -13,17 +14,17 @@ use crate::gossip::table::SharedTable;
 use crate::gossip::wire::{Intent, IntentKind, News, encode_news};
 use crate::types::{Announcement, NodeId};
 
-/// How far this agent is in leaving.
+/// This agent's progress in leaving the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
     Member,
-    /// This agent has announced that it leaves.
+    /// This agent has announced that it is leaving.
     Leaving,
     /// This agent has left, and ignores all messages.
     Left,
 }
 
-/// foca, kept in step with the table.
+/// A foca instance that is kept in sync with the member table.
 pub(crate) struct Swim {
     foca: Foca,
     pub(super) output: Output,
@@ -80,7 +81,7 @@ impl Swim {
         self.foca.num_members().saturating_add(1)
     }
 
-    /// The number of updates and news that are still being retransmitted.
+    /// The number of membership updates and broadcasts that are still being retransmitted.
     pub(crate) fn backlog(&self) -> usize {
         self.foca.updates_backlog() + self.foca.custom_broadcast_backlog()
     }
@@ -90,7 +91,8 @@ impl Swim {
         log(self.foca.announce(member, &mut self.output));
     }
 
-    /// Rejoins with a renewed identity, to which earlier intents do not apply.
+    /// Rejoins with a renewed identity, so that earlier leave intents about this agent no longer
+    /// apply.
     pub(crate) fn rejoin(&mut self) {
         if let Some(identity) = self.foca.identity().renew() {
             self.output.rejoined = Some(identity);
@@ -98,7 +100,8 @@ impl Swim {
         }
     }
 
-    /// Copies foca's findings to the table, and adapts foca when the size has changed by a fifth.
+    /// Copies foca's member states to the table, and reconfigures foca if the cluster size has
+    /// changed by 20% or more.
     pub(crate) fn update_table(&mut self) {
         if !std::mem::take(&mut self.output.changed) {
             return;
@@ -111,7 +114,8 @@ impl Swim {
         self.copy_states();
     }
 
-    /// Copies all states to the table, including suspicions, of which foca gives no notification.
+    /// Copies all member states to the table, including `Suspect`, for which foca sends no
+    /// notification.
     pub(crate) fn copy_states(&self) {
         let mut table = self.table.lock();
         for member in self.foca.iter_membership_state() {
@@ -119,7 +123,7 @@ impl Swim {
         }
     }
 
-    /// Queues news for all members.
+    /// Queues an announcement or leave intent for broadcast.
     pub(crate) fn broadcast(&mut self, news: &News) {
         if let Some(bytes) = encode_news(news) {
             log(self.foca.add_broadcast(&bytes).map(drop));
@@ -127,8 +131,9 @@ impl Swim {
         }
     }
 
-    /// Broadcasts the entry of a member. Receivers take an announcement as a sign of life, so it is
-    /// left out for a member that is down: it would revive the member where it was removed.
+    /// Broadcasts a member's announcement and leave intent. The announcement is omitted if the
+    /// member is down, because agents that have already removed the member would add it back as
+    /// alive.
     pub(crate) fn pass_on(&mut self, node_id: NodeId) {
         let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
             return;
@@ -142,12 +147,12 @@ impl Swim {
         }
     }
 
-    /// Sends the queued news to a few random members.
+    /// Sends the queued broadcasts to a few random members.
     pub(crate) fn gossip(&mut self) {
         log(self.foca.gossip(&mut self.output));
     }
 
-    /// Announces that this agent leaves.
+    /// Announces that this agent is leaving.
     pub(crate) fn begin_leave(&mut self) {
         let intent = Intent::about(*self.foca.identity(), IntentKind::Leave);
         self.table
@@ -157,8 +162,8 @@ impl Swim {
         self.phase = Phase::Leaving;
     }
 
-    /// Declares this agent down. The same datagrams repeat the intent, so that no member takes the
-    /// leave for a failure.
+    /// Declares this agent down. The same datagrams repeat the leave intent, so that no member
+    /// mistakes the departure for a failure.
     pub(crate) fn finish_leave(&mut self) {
         self.begin_leave();
         log(self.foca.leave_cluster(&mut self.output));
@@ -174,7 +179,7 @@ impl Swim {
         members.find(|it| it.id().node_id == node_id).cloned()
     }
 
-    /// Sends a ping outside foca's probe cycle, with the number 0.
+    /// Sends a ping outside foca's probe cycle, with sequence number 0.
     pub(super) fn ping(&mut self, dst: Identity, update: Option<&Member<Identity>>) {
         let (src, table) = (*self.foca.identity(), self.table.lock());
         let header = Header {
@@ -188,7 +193,8 @@ impl Swim {
     }
 }
 
-/// foca's errors leave it usable, and the protocol repeats what was lost.
+/// Logs a foca error. No recovery is needed: foca remains usable, and the protocol retransmits lost
+/// updates.
 fn log(result: Result<(), foca::Error>) {
     if let Err(error) = result {
         debug!(%error, "failure detector reported an error");

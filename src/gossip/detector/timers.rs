@@ -7,16 +7,16 @@ use tokio::time::Instant;
 
 use crate::gossip::identity::Identity;
 
-/// Something that is due.
+/// The event that a timer fires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Due {
-    /// A timer of foca.
+    /// A timer that foca requested.
     Timer(Timer<Identity>),
     /// The next ping of a suspect.
     Suspicion(Identity),
 }
 
-/// Timers in the order of their times; equal ones in the order in which they were set.
+/// A queue of timers ordered by deadline, with ties in insertion order.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     queue: BTreeMap<(Instant, u64), Due>,
@@ -24,7 +24,6 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    /// Sets a timer.
     pub(super) fn set(&mut self, at: Instant, due: Due) {
         self.set = self.set.wrapping_add(1);
         self.queue.insert((at, self.set), due);

@@ -15,17 +15,18 @@ const ORIGIN: Position = Position {
     height: 1e-5,
 };
 
-/// The largest share by which one measurement changes the position and the error.
+/// Maximum weight of one measurement when updating the position and the error estimate.
 const GAIN: f64 = 0.25;
 
-/// The share of one measurement in the adjustment, which averages about twenty of them.
+/// The weight of one measurement in the adjustment term, a moving average over about twenty
+/// measurements.
 const ADJUSTMENT_GAIN: f64 = 0.1;
 
-/// The pull towards the origin is the square of the distance over this, in seconds. It keeps the
-/// whole cluster from drifting.
+/// Scales the pull towards the origin, which keeps the cluster's coordinates from drifting. The
+/// pull is `(distance / GRAVITY)^2`, in seconds.
 const GRAVITY: f64 = 150.0;
 
-/// Smaller numbers count as zero.
+/// Values below this are treated as zero.
 const EPSILON: f64 = 1e-6;
 
 /// The position of one agent.
@@ -41,7 +42,7 @@ impl Vivaldi {
         Self { own: ORIGIN, rng }
     }
 
-    /// Takes a round trip, in seconds, to a member at this position.
+    /// Updates this agent's position from a round-trip time, in seconds, to a member at `other`.
     pub(super) fn update(&mut self, other: &Position, rtt: f64) {
         let (own, rtt) = (&mut self.own, rtt.max(EPSILON));
         let excess = rtt - distance(own, other);
@@ -54,8 +55,8 @@ impl Vivaldi {
         if length(&away) < EPSILON {
             away = away.map(|_| self.rng.random_range(-1.0..1.0));
         }
-        // The step is divided between the point and the height in proportion to their shares of the
-        // distance.
+        // Split the movement between the Euclidean vector and the height, in proportion to what
+        // each contributes to the distance.
         let heights = own.height + other.height;
         let step = weight * excess / (length(&away) + heights);
         let pull = length(&own.vec) / (GRAVITY * GRAVITY);
@@ -64,7 +65,7 @@ impl Vivaldi {
         }
         own.height = (own.height + step * heights).max(ORIGIN.height);
 
-        // Each of the two agents accounts for half of what the geometry cannot express.
+        // The adjustment term absorbs the remaining error. Each of the two agents covers half.
         let rest = (rtt - distance(own, other)) / 2.0;
         own.adjustment += ADJUSTMENT_GAIN * (rest - own.adjustment);
         if !own.is_valid() {

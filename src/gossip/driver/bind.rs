@@ -1,4 +1,4 @@
-//! Opens the two ports of one gossip address.
+//! Binds the TCP and UDP sockets for gossip.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,17 +6,15 @@ use std::sync::Arc;
 use crate::gossip::error::GossipError;
 use crate::host::{Datagrams, Host, Listener};
 
-/// How many ports are tried when any port will do: one that is free for TCP may be taken for UDP.
+/// Maximum number of attempts to bind port 0. The port assigned for TCP may be in use for UDP.
 const PORTS_TRIED: u8 = 16;
 
-/// A port for streams and one for datagrams at the same address.
+/// A TCP listener and a UDP socket bound to the same address.
 #[derive(Debug)]
 pub(crate) struct Sockets {
-    /// Where streams come in.
     pub(crate) listener: Box<dyn Listener>,
-    /// Where datagrams come in and go out.
     pub(crate) socket: Arc<dyn Datagrams>,
-    /// Where both listen.
+    /// The bound address, with the assigned port if port 0 was requested.
     pub(crate) addr: SocketAddr,
 }
 

@@ -1,4 +1,4 @@
-//! The task that receives datagrams and runs the machine's timers.
+//! The task that receives datagrams and runs the state machine's timers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use crate::gossip::machine::Machine;
 use crate::gossip::wire::DATAGRAM_BYTES_MAX;
 use crate::host::Datagrams;
 
-/// The most datagrams that are read before timers run. Datagrams come first, so that on a busy host
-/// an acknowledgement in the socket counts before its timeout. The limit keeps a flood from
-/// starving the timers.
+/// Maximum number of datagrams read before timers run. Datagrams take priority, so that on a busy
+/// host an ack waiting in the socket is handled before its timeout fires. The limit keeps a flood
+/// from starving the timers.
 const BURST: u32 = 64;
 
-/// How long to wait after the system failed to read.
+/// The delay before retrying after a socket read error.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Runs until told to stop.
+/// Receives datagrams and runs timers until `stop` is signalled.
 pub(crate) async fn run_datagrams(
     driver: Arc<Driver>,
     socket: Arc<dyn Datagrams>,

@@ -1,4 +1,4 @@
-//! The calling side of a TCP exchange: one request and one answer.
+//! The client side of a TCP exchange: one request and one response.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use crate::gossip::wire::{
 use crate::host::Stream;
 use crate::types::NodeId;
 
-/// A push/pull with an address that a join source or an operator named. It is never deferred here.
+/// Runs a push/pull with an address from a join source or an operator. Unlike in [`exchange`], the
+/// received member list is never deferred.
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
@@ -27,7 +28,7 @@ pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, G
     })
 }
 
-/// A push/pull with the agent at an address; if `wanted` is given, only with that member.
+/// Runs a push/pull with the agent at `addr`. If `wanted` is set, the agent must have that node id.
 pub(crate) async fn exchange(
     driver: &Driver,
     addr: SocketAddr,
@@ -51,7 +52,8 @@ fn finish(
     })
 }
 
-/// Sends a request and returns the answer. The request is made after connecting, so that it is fresh.
+/// Sends a request and returns the response. `make` builds the request after connecting, so that
+/// its content is current.
 pub(super) async fn request(
     driver: &Driver,
     addr: SocketAddr,
@@ -70,7 +72,8 @@ pub(super) async fn request(
     let written = timeout_at(deadline, writing)
         .await
         .map_err(late(Step::Write))?;
-    // A listener with other keys says so and may close early, so read even after a failed write.
+    // On a key mismatch the remote agent reports the error and may close the connection early, so
+    // read the response even if the write failed.
     let reading = async {
         let header = read_header(&mut stream).await?;
         read(
@@ -97,7 +100,8 @@ pub(super) async fn write(
     message: &Message,
 ) -> Result<(), StreamError> {
     let cluster = match message.list() {
-        // The header must agree with the list, even if this agent has entered a cluster since.
+        // Use the cluster id in the list, because the header must match it even if this agent has
+        // joined a cluster since the list was built.
         Some(list) => list.from.says.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };
@@ -136,7 +140,7 @@ pub(super) const fn malformed(what: &'static str) -> StreamError {
     StreamError::Malformed(Malformed { what })
 }
 
-/// What a failed stream means for the caller.
+/// Converts a stream error on an outgoing connection to a [`GossipError`].
 fn explain(addr: SocketAddr, encryption: &Encryption, error: StreamError) -> GossipError {
     use StreamError::{Rejected, Unreadable};
     match (error, encryption.keys()) {

@@ -1,7 +1,8 @@
-//! Keyring operations: the agent that gets the request calls every live member over TCP.
+//! Cluster-wide keyring operations. The agent that receives the request contacts every live member
+//! over TCP.
 //!
-//! A change has two rounds. The first reads all keyrings; the second is started only if the change is
-//! possible on each of them. So a key never becomes primary while a live member lacks it.
+//! A change has two phases. The first reads all keyrings. The second applies the change, but only
+//! if it is valid for every keyring, so a key never becomes primary while a live member lacks it.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -16,11 +17,11 @@ use crate::gossip::wire::{KeyringAnswer, KeyringRequest, Message};
 use crate::host::Storage;
 use crate::types::{Announcement, MemberStatus};
 
-/// How many members are called at once. Chosen: 1,000 members that each wait 20 ms for their disks
-/// take a third of a second.
+/// Maximum number of members contacted concurrently. At 20 ms per disk write, updating 1,000
+/// members takes a third of a second.
 const CALLS_AT_ONCE: usize = 64;
 
-/// How long a member may take. Chosen: enough for a lost packet and a slow disk.
+/// The request timeout per member, long enough for a lost packet and a slow disk.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The result of a keyring operation on one member.
@@ -28,7 +29,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 pub struct MemberKeys {
     /// The member.
     pub member: Arc<Announcement>,
-    /// Its keys, or why the operation failed there.
+    /// The member's keys, or why the operation failed on that member.
     pub keys: Result<Keys, String>,
 }
 
@@ -76,7 +77,7 @@ async fn ask_all(
 }
 
 async fn ask(driver: &Arc<Driver>, member: &Announcement, asked: KeyringRequest) -> KeyringAnswer {
-    // Without a key here, the request would be sent unencrypted.
+    // Fail if this agent has no key, because the request would be sent unencrypted.
     current(driver)?;
     if member.node_id == driver.step(|machine, _| machine.own().node_id) {
         return answer(driver, asked).await;

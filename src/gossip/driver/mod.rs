@@ -30,10 +30,11 @@ pub(crate) use datagrams::run_datagrams;
 pub(crate) use exchange::{exchange, join};
 pub(crate) use streams::{run_calls, run_listener};
 
-/// How many calls may wait. Further ones are dropped; the machine asks for them again later.
+/// Maximum number of queued outgoing push/pulls. Any more are dropped, and the state machine
+/// requests them again later.
 pub(crate) const CALLS_MAX: usize = 64;
 
-/// The state machine with its input and output.
+/// The state machine, together with the socket and channels that carry its output.
 #[derive(Debug)]
 pub(crate) struct Driver {
     machine: Mutex<Machine>,
@@ -49,7 +50,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Connects a machine to the network.
+    /// Connects the state machine to the network.
     pub(crate) fn new(
         (mut machine, keyring): (Machine, Keyring),
         tuning: Tuning,
@@ -72,7 +73,7 @@ impl Driver {
         }
     }
 
-    /// Does one step with the machine, and carries out what it asks for.
+    /// Runs one step of the state machine and performs the resulting effects.
     pub(crate) fn step<T>(&self, step: impl FnOnce(&mut Machine, Instant) -> T) -> T {
         let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
         let before = machine.next_wake();
@@ -85,22 +86,22 @@ impl Driver {
         result
     }
 
-    /// Reads or changes the table in one step.
+    /// Reads or modifies the member table in one atomic step.
     pub(crate) fn with_table<T>(&self, work: impl FnOnce(&mut Table) -> T) -> T {
         self.step(|machine, now| machine.with_table(now, work))
     }
 
-    /// The list of members as it is now.
+    /// The current member list.
     pub(crate) fn members(&self) -> Arc<[Member]> {
         Arc::clone(&self.members.borrow())
     }
 
-    /// The list of members as it changes.
+    /// Subscribes to changes of the member list.
     pub(crate) fn watch_members(&self) -> watch::Receiver<Arc<[Member]>> {
         self.members.subscribe()
     }
 
-    /// The conflicts as they come up.
+    /// Subscribes to the list of recent conflicts.
     pub(crate) fn watch_conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
         self.conflicts.subscribe()
     }
@@ -119,7 +120,7 @@ impl Driver {
             }
         }
         for (to, datagram) in effects.datagrams {
-            // A full socket buffer drops the datagram, as any router may.
+            // If the socket buffer is full, the datagram is dropped; the protocol tolerates loss.
             match self.socket.send(to, &datagram) {
                 Ok(()) => machine.report.counters.datagrams_sent += 1,
                 Err(error) => {
@@ -135,7 +136,7 @@ impl Driver {
 fn log_forgotten(before: &[Member], after: &[Member]) {
     let has_it = |member: &Member| {
         let found = after.binary_search_by_key(&by_name(member), by_name);
-        // A renamed member has another position in the sorted list.
+        // The search by name misses a renamed member, so fall back to a scan by node id.
         found.is_ok() || after.iter().any(|m| m.says.node_id == member.says.node_id)
     };
     for member in before {

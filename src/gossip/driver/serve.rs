@@ -1,4 +1,4 @@
-//! The listening side of a TCP exchange.
+//! The server side of a TCP exchange.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,18 +20,18 @@ use crate::gossip::wire::{
 use crate::host::Stream;
 use crate::types::Announcement;
 
-/// How long a caller may take to send its header.
+/// How long the remote peer may take to send its header.
 const HEADER_DEADLINE: Duration = Duration::from_secs(2);
 
 /// How long the rest of the exchange may take (memberlist's `TCPTimeout`).
 const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The limits for draining a connection after a key mismatch. Closing a connection with unread
-/// bytes would reset it, and the caller would not learn the reason.
+/// bytes would reset it, and the remote peer would not receive the error.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
 
-/// Answers one accepted connection.
+/// Serves one accepted connection.
 pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: SocketAddr, slot: Slot) {
     let serving = async {
         let header = timeout(HEADER_DEADLINE, read_header(&mut stream)).await;
@@ -57,8 +57,8 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
                 .await
                 .ok()
         };
-        // The mismatch is already logged here, so it does not matter whether the caller reads the
-        // answer.
+        // Best effort: the mismatch is already logged locally, even if the peer never reads the
+        // response.
         let _drained = timeout(DRAIN_DEADLINE, rejecting).await;
     }
 }
@@ -85,17 +85,18 @@ async fn answer(
     write(driver, stream, (&encryption, Side::Listener), &answer).await
 }
 
-/// Calls back a caller that has another primary key. If it lacks this agent's primary key, it would
-/// join, answer no probe and fail, again and again.
+/// Connects back to a peer that uses a different primary key, to check that it can decrypt this
+/// agent's messages. A peer that cannot would repeatedly join, miss every probe and be marked
+/// failed.
 async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
     let limit = driver.tuning.confirmation;
     let ended = exchange(driver, caller.gossip_addr, Some(caller.node_id), limit).await;
     !matches!(ended, Err(GossipError::KeyMismatch { .. }))
 }
 
-/// If the caller claims the node id of a live member, checks that member's address. A member that
-/// has moved is admitted at once, because nothing listens there. A copy of a data directory is
-/// refused, because the original answers (ADR 11).
+/// If the remote peer uses the node id of a live member at another address, probes that address. If
+/// nothing listens there, the member has moved and is admitted immediately. If the member responds,
+/// the peer is running on a copy of its data directory and is refused (ADR 11).
 async fn check_claim(driver: &Driver, caller: &Announcement) {
     let Some(holder) = driver.with_table(|table| table.claimed(caller)) else {
         return;

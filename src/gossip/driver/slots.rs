@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
 
-/// How many connections are served at once.
+/// Maximum number of connections served concurrently.
 const SERVED_MAX: usize = 64;
 
 /// How many connections may be waiting to send their header: four times the number served at once,
@@ -30,7 +30,7 @@ pub(super) struct Slots {
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
 }
 
-/// The slot of a silent connection; released when dropped.
+/// Tracks a connection that has not sent its header yet. The slot is released on drop.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
@@ -46,7 +46,8 @@ impl Slots {
         }
     }
 
-    /// A slot for a new connection. Closes the oldest silent connection if there are too many.
+    /// Allocates a slot for a new connection. If too many connections have not sent their header,
+    /// the oldest of them is closed.
     pub(super) fn slot(self: &Arc<Self>) -> Slot {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut silent = self.silent();
@@ -62,7 +63,8 @@ impl Slots {
         }
     }
 
-    /// Records the task of a slot, unless the slot was already released.
+    /// Stores the handle that aborts a slot's connection task, unless the slot was already
+    /// released.
     pub(super) fn taken(&self, number: u64, by: AbortHandle) {
         if let Some(place) = self.silent().get_mut(&number) {
             *place = Some(by);
@@ -79,7 +81,7 @@ impl Slot {
         self.number
     }
 
-    /// Releases the slot and waits for a turn to be served.
+    /// Releases the slot and waits for a permit to serve the connection.
     pub(super) async fn turn(self) -> Option<OwnedSemaphorePermit> {
         let turns = Arc::clone(&self.slots.turns);
         drop(self);

@@ -16,13 +16,13 @@ use crate::gossip::call::Call;
 use crate::gossip::detector::Check;
 use crate::host::{Listener, Refused};
 
-/// How many calls run at once.
+/// Maximum number of concurrent outgoing push/pulls.
 const CALLS_AT_ONCE: usize = 8;
 
-/// How long to wait when the system has no more descriptors to accept with.
+/// The delay before retrying after `accept` fails, typically for lack of file descriptors.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Accepts streams until told to stop.
+/// Accepts connections until `stop` is signalled.
 pub(crate) async fn run_listener(
     driver: Arc<Driver>,
     listener: Box<dyn Listener>,
@@ -54,7 +54,7 @@ pub(crate) async fn run_listener(
     }
 }
 
-/// Carries out calls until told to stop.
+/// Runs the push/pulls that the state machine requests, until `stop` is signalled.
 pub(crate) async fn run_calls(
     driver: Arc<Driver>,
     mut calls: mpsc::Receiver<Call>,
@@ -73,7 +73,7 @@ pub(crate) async fn run_calls(
     }
 }
 
-/// Carries out a call. `exchange` counts and logs its errors.
+/// Runs one push/pull. Errors can be dropped here because `exchange` counts and logs them.
 async fn run(driver: &Driver, call: Call) {
     let (long, short) = (driver.tuning.join_deadline, driver.tuning.confirmation);
     match call {

@@ -1,8 +1,10 @@
-//! The state machine of gossip, which connects the table, admission and the failure detector.
+//! The gossip state machine, which ties together the member table, admission and the failure
+//! detector.
 //!
-//! Datagrams, member lists and the time go in; datagrams, calls and changes come out. Each method is
-//! one atomic step, so a bootstrap never sees a list that is half merged. There are no tasks, sockets
-//! or clocks, so tests run many machines in virtual time.
+//! Its inputs are datagrams, member lists and the current time. Its outputs are datagrams,
+//! push/pull requests and member list updates. Each method is one atomic step, so the bootstrap
+//! never sees a partly merged list. It uses no tasks, sockets or clocks, so tests can run many
+//! instances in virtual time.
 
 mod push_pull;
 mod report;
@@ -36,18 +38,19 @@ use super::table::{SharedTable, Table};
 use super::wire::{Dropped, Encryption, MemberList, Message, Mismatch, check_size, is_of_cluster};
 use crate::types::{Announcement, ClusterId, Member};
 
-/// How long a leave is announced in a cluster of two: four quick rounds of gossip.
+/// How long a leaving agent gossips its intent in a cluster of two: four quick gossip rounds.
 const NOTICE: Duration = Duration::from_millis(80);
 
-/// Each doubling of the cluster adds one round of gossip to the announcement of a leave.
+/// The extra time, one gossip round, that a leaving agent waits for each doubling of the cluster
+/// size.
 const NOTICE_PER_DOUBLING: Duration = Duration::from_millis(20);
 
-/// What the driver has to do between the start and the end of a leave.
+/// What the driver has to do between `begin_leave` and `finish_leave`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Notice {
-    /// A member to tell over TCP, in case all datagrams are lost.
+    /// A member to notify over TCP, in case all datagrams are lost.
     pub(crate) witness: Option<SocketAddr>,
-    /// How long to wait; zero if the agent is alone.
+    /// How long to let the leave intent spread; zero if there are no other live members.
     pub(crate) wait: Duration,
 }
 
@@ -75,7 +78,8 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// The state of an agent that is alone. Fails if the announcement does not fit a datagram.
+    /// Creates the state machine with this agent as the only member. Fails if the announcement is
+    /// too large for a datagram.
     pub(crate) fn new(
         own: Announcement,
         encryption: Encryption,
@@ -96,7 +100,7 @@ impl Machine {
         })
     }
 
-    /// Runs a change, and then everything that follows from it.
+    /// Applies `change`, runs the work that it queued, and collects the effects for the driver.
     fn step<T>(&mut self, now: Instant, change: impl FnOnce(&mut Self) -> T) -> T {
         self.table.lock().set_now(now);
         let result = change(self);
@@ -118,7 +122,8 @@ impl Machine {
         result
     }
 
-    /// Does the work that the table has queued. Returns whether that may have caused more.
+    /// Runs the work that the member table has queued. Returns whether more work may now be
+    /// pending.
     fn run_pending(&mut self, now: Instant) -> bool {
         let mut table = self.table.lock();
         let pending = table.take_pending();
@@ -139,7 +144,7 @@ impl Machine {
         self.detector.feed(pending.feed)
     }
 
-    /// Reads or changes the table in one step.
+    /// Reads or modifies the member table in one atomic step.
     pub(crate) fn with_table<T>(&mut self, now: Instant, work: impl FnOnce(&mut Table) -> T) -> T {
         self.step(now, |this| work(&mut this.table.lock()))
     }
@@ -149,7 +154,7 @@ impl Machine {
         std::mem::take(&mut self.effects)
     }
 
-    /// Handles a datagram, whatever its bytes are.
+    /// Handles a received datagram, which may contain arbitrary bytes.
     pub(crate) fn receive(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
         self.report.counters.datagrams_received += 1;
         if self.detector.swim.phase() == Phase::Left || self.is_ambiguous(now) {
@@ -192,7 +197,7 @@ impl Machine {
         self.detector.next_wake().map_or(tick, |at| at.min(tick))
     }
 
-    /// Does what is due.
+    /// Runs the timers and periodic work that are due.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.step(now, |this| {
             if this.detector.wake(now, &mut this.effects.calls) || now >= this.schedule.next_tick()
@@ -230,13 +235,13 @@ impl Machine {
         (self.detector.swim.phase() != Phase::Left).then(|| Message::List(Box::new(list)))
     }
 
-    /// Answers the push/pull of a caller.
+    /// Handles an incoming push/pull request and returns the response.
     pub(crate) fn answer(&mut self, now: Instant, theirs: MemberList) -> Message {
         let declined = self.push_pull(now, |it| it.accept(theirs)).err();
         declined.or_else(|| self.list()).unwrap_or(Message::Leaving)
     }
 
-    /// Handles a message of a push/pull in one step.
+    /// Runs `work`, which handles a push/pull request or response, as one atomic step.
     pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
         self.step(now, |this| {
             work(PushPull {
@@ -259,7 +264,8 @@ impl Machine {
         });
     }
 
-    /// Merges what was deferred, unless the join sources have led to a cluster.
+    /// Stops deferring member lists and merges those deferred so far, unless this agent has already
+    /// found a cluster through its join sources.
     pub(crate) fn open(&mut self, now: Instant) {
         self.push_pull(now, |mut it| it.merge_deferred());
     }
@@ -295,7 +301,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Announces that this agent leaves. A second call changes nothing.
+    /// Announces that this agent is leaving. Idempotent.
     pub(crate) fn begin_leave(&mut self, now: Instant) -> Notice {
         if self.detector.swim.phase() == Phase::Member {
             self.step(now, |this| this.detector.swim.begin_leave());
@@ -307,7 +313,8 @@ impl Machine {
         }
     }
 
-    /// Declares this agent down. A second call repeats that, for members that missed it.
+    /// Declares this agent down. A second call gossips the declaration again, for members that
+    /// missed it.
     pub(crate) fn finish_leave(&mut self, now: Instant) {
         self.step(now, |this| match this.detector.swim.phase() {
             Phase::Member | Phase::Leaving => this.detector.swim.finish_leave(),

@@ -1,4 +1,4 @@
-//! The two sides of a push/pull: what to answer to a member list, and what to do with an answer.
+//! Handles the requests and responses of a push/pull, an exchange of member lists over TCP.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::Table;
 use crate::gossip::wire::{MemberList, Message};
 
-/// The agent that answered, or why nothing was merged.
+/// The agent that responded, or why no member list was merged.
 pub(crate) type Outcome = Result<Partner, GossipError>;
 
 /// The parts of the machine that a push/pull may change, borrowed for one step.
@@ -27,7 +27,7 @@ pub(crate) struct PushPull<'a> {
 }
 
 impl PushPull<'_> {
-    /// Merges a caller's list, or returns the answer that says why not.
+    /// Merges the member list of an incoming request, or returns the response that declines it.
     pub(super) fn accept(mut self, theirs: MemberList) -> Result<(), Message> {
         let (list, cluster) = (&self.table.list, theirs.from.says.cluster);
         if self.phase != Phase::Member {
@@ -43,7 +43,8 @@ impl PushPull<'_> {
             .admission
             .defer(list, theirs)
             .ok_or(Message::Deferred)?;
-        // Once this agent has found a cluster, an uninvited caller cannot make that ambiguous.
+        // Once this agent has found a cluster, do not record other clusters that connect to it. It
+        // would otherwise know of two clusters and join neither.
         if list.cluster().is_none() || list.cluster() == cluster {
             self.admission.meet(self.now, list, &theirs.from);
         }
@@ -52,7 +53,7 @@ impl PushPull<'_> {
         merged.map_err(Message::Refused)
     }
 
-    /// Handles the answer to a join.
+    /// Handles the response to a join request.
     pub(crate) fn take_answer(mut self, addr: SocketAddr, answer: Message) -> Outcome {
         let refused = |conflict| GossipError::Refused { addr, conflict };
         match answer {
@@ -73,7 +74,8 @@ impl PushPull<'_> {
         }
     }
 
-    /// Handles the answer to any other push/pull, which may have to be deferred.
+    /// Handles the response to a push/pull that is not a join. The member list may be deferred
+    /// while this agent waits for its join sources.
     pub(crate) fn take_or_defer(self, addr: SocketAddr, answer: Message) -> Outcome {
         let Message::List(list) = answer else {
             return self.take_answer(addr, answer);
@@ -88,7 +90,8 @@ impl PushPull<'_> {
     pub(super) fn merge_deferred(&mut self) {
         for list in self.admission.open(&self.table.list) {
             self.admission.meet(self.now, &self.table.list, &list.from);
-            // A conflict is reported, and there is no caller left to answer.
+            // `merge` reports any conflict, and the sender is no longer connected to receive the
+            // error.
             drop(self.merge(list));
         }
     }

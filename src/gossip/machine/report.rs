@@ -1,4 +1,4 @@
-//! Counts what was refused or has failed, and logs it if an operator can do something about it.
+//! Counts rejected messages and failures, and logs those that an operator can act on.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -20,14 +20,15 @@ use crate::gossip::wire::Mismatch;
 use crate::host::{LogLimiter, Refusal};
 use crate::types::{NodeId, NodeName, Reason};
 
-/// A warning is logged if a suspect answers this many TCP checks within a minute. With a tenth of
-/// all datagrams lost, a member is suspected about three times a minute.
+/// A warning about blocked UDP is logged if a suspect passes this many TCP checks within a minute.
+/// Ordinary packet loss stays below the threshold: at 10% loss, a member is suspected about three
+/// times a minute.
 const TCP_ONLY_WARNING: usize = 8;
 
-/// How many answers of suspects to TCP checks are remembered.
+/// Maximum number of successful TCP checks remembered, across all suspects.
 const TCP_ONLY_KEPT: usize = 64;
 
-/// Events with equal keys share one log line per minute.
+/// The key for log rate limiting. Events with the same key are logged at most once a minute.
 #[derive(Debug, PartialEq, Eq)]
 enum LogKey {
     Conflict(ConflictKind, SocketAddr, Option<NodeId>),
@@ -65,7 +66,8 @@ impl Report {
         }
     }
 
-    /// Reports a message that one of the two sides refused.
+    /// Counts and logs a conflict, whether this agent refused the peer or the peer refused this
+    /// agent.
     pub(super) fn refused(&mut self, now: Instant, conflict: &Conflict) {
         let counters = &mut self.counters;
         match conflict.kind {
@@ -76,8 +78,9 @@ impl Report {
         self.conflict(now, conflict.clone());
     }
 
-    /// Reports a datagram of another cluster, and has its sender called to learn its name. A blank
-    /// agent does not call: it would have met two clusters then, and join neither.
+    /// Reports a datagram from another cluster, and schedules a push/pull to learn the sender's
+    /// name. An agent without a cluster id skips the push/pull, because it would then know of two
+    /// clusters and join neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());
         let is_blank = ours.cluster.is_none();
@@ -165,8 +168,8 @@ impl Report {
     }
 }
 
-/// The name of the member at an address. A TCP connection comes from a random port, so the IP
-/// address is enough if only one member has it.
+/// Looks up the name of the member at `addr`. TCP connections come from ephemeral ports, so a
+/// matching IP address is enough if only one member has that IP address.
 fn name_at(list: &List, addr: SocketAddr) -> Option<&str> {
     let all = list.visible().map(|entry| &entry.says);
     let at_ip: Vec<_> = all.filter(|it| it.gossip_addr.ip() == addr.ip()).collect();

@@ -1,4 +1,5 @@
-//! Periodic work: which member to call for a push/pull, and which failed member to contact.
+//! Schedules periodic work: push/pulls with live members, and attempts to reconnect to failed
+//! members.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,21 +15,21 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
 
-/// For this long a failed member may be contacted at every tick, so that a partition heals within
-/// 10 s of its end.
+/// For this long after a member fails, a reconnect may be attempted at every tick, so that the
+/// cluster recovers within 10 s after a partition ends.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
 /// After `RECENT_FAILURE`, a failed member may be contacted once in this many ticks.
 const SLOW_TICKS: u64 = 10;
 
-/// Up to this size, push/pulls have the configured interval; each doubling adds one interval
-/// (memberlist's `pushPullScaleThreshold`).
+/// The largest cluster size that uses the configured push/pull interval. Each doubling beyond it
+/// adds one more interval (memberlist's `pushPullScaleThreshold`).
 const PUSH_PULL_SCALE: usize = 32;
 
-/// The least time between two follow-up calls to one address.
+/// Minimum interval between push/pulls with the same unknown or conflicting agent ([`FollowUps`]).
 const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(5);
 
-/// The most follow-up calls within `FOLLOW_UP_PAUSE`.
+/// Maximum number of push/pulls with unknown or conflicting agents per `FOLLOW_UP_PAUSE`.
 const FOLLOW_UPS_MAX: usize = 16;
 
 /// When periodic work is due.
@@ -69,7 +70,7 @@ impl Schedule {
         others.choose(&mut self.rng)
     }
 
-    /// The failed member to contact at this tick.
+    /// Picks a random failed member to reconnect to at this tick.
     pub(super) fn random_failed(&mut self, now: Instant, list: &List) -> Option<Identity> {
         let is_slow_tick = self.ticks.is_multiple_of(SLOW_TICKS);
         list.iter()
@@ -79,7 +80,8 @@ impl Schedule {
             .choose(&mut self.rng)
     }
 
-    /// The push/pull with a random member, if it is due in a cluster of this size.
+    /// Returns a push/pull with a random live member, if one is due. The interval grows with
+    /// `size`.
     pub(super) fn push_pull(&mut self, now: Instant, list: &List, size: usize) -> Option<Call> {
         if now < self.next_push_pull {
             return None;
@@ -90,7 +92,8 @@ impl Schedule {
         self.random_alive(list).map(Call::Exchange)
     }
 
-    /// The calls to the wanted addresses, except those that were called recently.
+    /// Returns push/pulls with the agents in `wanted`, skipping addresses that were contacted
+    /// recently.
     pub(super) fn follow_up(&mut self, now: Instant, wanted: &FollowUps) -> Vec<Call> {
         let recent = &mut self.followed_up;
         recent.retain(|(_, at)| now.saturating_duration_since(*at) < FOLLOW_UP_PAUSE);

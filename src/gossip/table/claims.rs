@@ -1,10 +1,12 @@
-//! Claims: a newer process announces the node id of a live member from another address.
+//! Tracks *claims*: announcements in which a newer process uses the node id of a live member from a
+//! different address.
 //!
 //! Either the member has moved, or its data directory was copied and both processes run. So the
 //! announcement waits until the known process is found to be down (ADR 11).
 //!
-//! A restarted agent has an empty list and would believe the first of the two that it meets. So it
-//! remembers each member's *home*, its address before the restart, and checks there first.
+//! A restarted agent has an empty member list, and would accept whichever of the two processes it
+//! heard from first. It therefore remembers each member's *home*, the address that the member had
+//! before the restart, and probes that address first.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,17 +18,20 @@ use crate::gossip::call::Call;
 use crate::gossip::wire::Record;
 use crate::types::{Announcement, ClusterId, NodeId};
 
-/// How long a claim is kept unless it is repeated. Chosen: longer than it takes to find a hung
-/// member (`Tuning::hung`), and short enough that a stopped copy is not admitted later.
+/// How long a held announcement is kept unless it is received again. Longer than it takes to detect
+/// a hung member (`Tuning::hung`), but short enough that a duplicate process that has stopped is
+/// not admitted later.
 const CLAIM_KEPT: Duration = Duration::from_secs(10);
 
-/// How long to wait for the check of a home. Chosen: three times its timeout, as it may be queued.
+/// How long to wait for the probe of a member's previous address. Three times the probe's own
+/// timeout, because the probe may be queued.
 const HOME_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The waiting claims and the homes that have not been checked.
+/// Announcements from a member's new address, held until the member is known to be gone from its
+/// previous address. Also holds the previous addresses that have not been probed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Claims {
-    /// The newest claim on each member, and when it arrived.
+    /// The newest held announcement for each node id, and when it arrived.
     waiting: BTreeMap<NodeId, (Record, Instant)>,
     homes: BTreeMap<NodeId, Home>,
 }
@@ -47,7 +52,8 @@ impl Claims {
         self.homes.remove(&node_id);
     }
 
-    /// Whether an announcement has to wait for the check of the member's home. Starts that check.
+    /// Whether an announcement must wait for a probe of the address that the member had before this
+    /// agent restarted. Starts the probe if necessary.
     pub(super) fn waits_for_home(
         &mut self,
         now: Instant,
@@ -64,7 +70,7 @@ impl Claims {
         now.saturating_duration_since(*home.called.get_or_insert(now)) < HOME_TIMEOUT
     }
 
-    /// Keeps a claim, unless a newer one is waiting.
+    /// Holds an announcement, unless a newer announcement for the same node id is already held.
     pub(crate) fn hold(&mut self, now: Instant, claim: Record) {
         let waiting = self.waiting.get(&claim.says.node_id);
         if waiting.is_none_or(|(known, _)| !known.says.is_newer(&claim.says)) {
@@ -72,13 +78,13 @@ impl Claims {
         }
     }
 
-    /// Removes the claim on a member, and returns it unless it has expired.
+    /// Removes the held announcement for a node id, and returns it unless it has expired.
     pub(super) fn take(&mut self, now: Instant, node_id: NodeId) -> Option<Record> {
         let (claim, arrived) = self.waiting.remove(&node_id)?;
         (now.saturating_duration_since(arrived) <= CLAIM_KEPT).then_some(claim)
     }
 
-    /// The clusters that waiting claims name.
+    /// The cluster ids in the held announcements.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = ClusterId> {
         self.waiting.values().filter_map(|(it, _)| it.says.cluster)
     }

@@ -12,25 +12,25 @@ use crate::types::{Announcement, MemberStatus};
 /// How long a member that left stays in the list (Serf's `TombstoneTimeout`).
 pub(super) const LEFT_KEPT: Duration = Duration::from_hours(24);
 
-/// One member.
+/// A member's announcement and liveness state.
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
     /// The member's newest announcement.
     pub(crate) says: Arc<Announcement>,
-    /// How often the member's process has rejoined.
+    /// How many times the member's process has rejoined after being declared down.
     pub(crate) renewal: u32,
-    /// The member's counter of refuted suspicions.
+    /// The SWIM incarnation number, which the member increments to refute a suspicion.
     pub(crate) incarnation: u16,
     /// The member's state in the failure detector.
     pub(crate) state: foca::State,
-    /// The newest intent about the member.
+    /// The newest leave intent for the member.
     pub(crate) intent: Option<Intent>,
     down_since: Option<Instant>,
     down_before: Duration,
 }
 
 impl Entry {
-    /// A new member, alive.
+    /// Creates the entry for a live member.
     pub(super) fn new(says: Announcement, renewal: u32) -> Self {
         Self {
             says: Arc::new(says),
@@ -43,7 +43,7 @@ impl Entry {
         }
     }
 
-    /// The entry that a record about a member that is down describes.
+    /// Creates an entry from the push/pull record of a member that is down.
     pub(super) fn of_down(record: &Record, now: Instant) -> Self {
         let mut entry = Self::new(record.says.clone(), record.renewal);
         entry.observe(record.renewal, 0, record.state, now);
@@ -52,7 +52,8 @@ impl Entry {
         entry
     }
 
-    /// This entry with a newer announcement of the same process, whose address cannot change.
+    /// Returns a copy with a newer announcement from the same process. The address is kept, because
+    /// it cannot change without a restart.
     pub(super) fn with(&self, mut says: Announcement) -> Self {
         says.gossip_addr = self.says.gossip_addr;
         let says = Arc::new(says);
@@ -114,9 +115,9 @@ impl Entry {
         })
     }
 
-    /// The record for a push/pull. The time is rounded up. Otherwise each agent would keep the
-    /// member a little longer than the one that it learned it from, and the member would never
-    /// expire.
+    /// Converts the entry to a push/pull record. The downtime is rounded up to whole seconds. If it
+    /// were rounded down, each agent would keep the member slightly longer than the sender did, and
+    /// the member would never expire.
     pub(super) fn record(&self, now: Instant) -> Record {
         let down_for = self.down_for(now);
         let begun = u64::from(down_for.subsec_nanos() > 0);
@@ -153,7 +154,8 @@ impl Entry {
         self.down_before = Duration::from_secs(u64::from(down_for_s));
     }
 
-    /// The intent, unless it is about an earlier life.
+    /// The kind of the leave intent, unless the member has restarted or rejoined since it was
+    /// issued.
     fn current_intent(&self) -> Option<IntentKind> {
         let intent = self.intent.filter(|intent| intent.life >= self.life());
         intent.map(|intent| intent.kind)

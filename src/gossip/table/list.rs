@@ -1,4 +1,4 @@
-//! The entries of all known members, with an index by name. Stores and looks up; admits nothing.
+//! Stores the entries of all known members, with an index by name. Admission checks are in `rules`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, NodeNa
 pub(crate) struct List {
     own: Arc<Announcement>,
     entries: BTreeMap<NodeId, Entry>,
-    /// Names in lower case, so that merging a large list needs no scan per member.
+    /// An index by lower-case name, so that merging a large list needs no scan per member.
     names: BTreeSet<(String, NodeId)>,
     cluster: Option<ClusterId>,
     is_changed: bool,
@@ -37,8 +37,8 @@ impl List {
         &self.own
     }
 
-    /// The cluster whose members are admitted: this agent's, or while it is blank, that of the
-    /// members in the list.
+    /// The cluster whose members are admitted: this agent's own cluster or, if it has none yet, the
+    /// cluster of the other members in the list.
     pub(crate) const fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
@@ -75,7 +75,8 @@ impl List {
         members
     }
 
-    /// Whether this is the current process of a known member, in any renewal.
+    /// Whether `identity` matches a known member's generation and address. The rejoin count
+    /// (`renewal`) is ignored.
     pub(crate) fn contains(&self, identity: &Identity) -> bool {
         self.get(identity.node_id).is_some_and(|entry| {
             entry.says.generation == identity.life.generation
@@ -92,9 +93,10 @@ impl List {
             .filter_map(|(_, node_id)| self.get(*node_id))
     }
 
-    /// Whether this is a client that is down and whose name a later member has. A client without a
-    /// persistent disk has a new node id at each start, but is the same node to its users. A server
-    /// stays visible, because its vote may be missing.
+    /// Whether `entry` is a client that is down and has been replaced by a newer member with the
+    /// same name. A client without a persistent disk gets a new node id at each start, but users
+    /// regard it as the same node. A server never counts as replaced, because it may be a missing
+    /// raft voter.
     fn is_replaced(&self, entry: &Entry) -> bool {
         let started = |entry: &Entry| (entry.says.generation, entry.says.node_id);
         let is_later = |other: &Entry| {
@@ -124,7 +126,8 @@ impl List {
         self.is_changed = true;
     }
 
-    /// Changes the state of a member. A new announcement needs [`Self::insert`], for the index.
+    /// Changes the state of a member. To change its announcement use [`Self::insert`], which also
+    /// updates the name index.
     pub(super) fn update(&mut self, node_id: NodeId, change: impl FnOnce(&mut Entry)) {
         if let Some(entry) = self.entries.get_mut(&node_id) {
             let before = (entry.status(), entry.intent);
@@ -133,7 +136,8 @@ impl List {
         }
     }
 
-    /// Whether the list changed since the last call. If so, its cluster is determined again.
+    /// Returns whether the list has changed since the last call, and if so recomputes
+    /// [`Self::cluster`].
     pub(crate) fn take_changed(&mut self) -> bool {
         if self.is_changed {
             self.cluster = self.find_cluster();

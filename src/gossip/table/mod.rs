@@ -1,4 +1,5 @@
-//! The member table: applies announcements, intents and the failure detector's findings to the list.
+//! The member table: applies announcements, leave intents and failure detector results to the
+//! member list.
 //!
 //! It does no I/O and reads no clock. The failure detector learns only of members that passed the
 //! admission rules, so a member of another cluster is never probed.
@@ -27,34 +28,34 @@ use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
 pub(crate) use list::{List, by_name};
 
-/// Whether an announcement or intent changed the table.
+/// Whether an announcement or leave intent changed the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Update {
-    /// The table changed, so the update should be passed on.
+    /// The table changed, so the update should be rebroadcast.
     New,
-    /// The update was known, is outdated, or has to wait.
+    /// The update is a duplicate, is outdated, or is being held for later.
     Old,
 }
 
-/// The work that changes of the table have caused.
+/// Work that table changes have queued for the state machine.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     /// Updates for the failure detector.
     pub(crate) feed: Vec<foca::Member<Identity>>,
     /// Refusals to report.
     pub(crate) conflicts: Vec<Conflict>,
-    /// Members whose entries are news to others.
+    /// Members whose entries have changed and should be broadcast.
     pub(crate) spread: Vec<NodeId>,
     pub(crate) calls: Vec<Call>,
-    /// The sender of a datagram that is not in the list.
+    /// The address of an agent that sent a datagram but is not in the member list.
     pub(crate) unknown_sender: Option<SocketAddr>,
     /// An operator forced this agent to leave; it has to announce that it is alive.
     pub(crate) refute: bool,
 }
 
-/// The table, shared with the codec inside foca, which has to own its parts. Only one thread is in
-/// the state machine at a time, so the lock is never contended. It must not be held during a call
-/// to foca.
+/// The member table, shared with the codec because foca takes ownership of the codec. Only one
+/// thread runs the state machine at a time, so the lock is never contended. The lock must not be
+/// held while calling foca.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedTable(Arc<Mutex<Table>>);
 
@@ -68,7 +69,7 @@ impl SharedTable {
     }
 }
 
-/// The list, what waits to enter it, and the work that its changes cause.
+/// The member list, the announcements held back from it, and the work queued by its changes.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) list: List,
@@ -92,7 +93,7 @@ impl Table {
         }
     }
 
-    /// Sets the time of the following calls.
+    /// Sets the current time for subsequent method calls.
     pub(crate) const fn set_now(&mut self, now: Instant) {
         self.now = now;
     }
@@ -106,8 +107,8 @@ impl Table {
         self.list.iter().map(|entry| entry.record(self.now))
     }
 
-    /// Replaces this agent's announcement. If it names a cluster, members of other clusters, which
-    /// entered while this agent was blank, are pruned.
+    /// Replaces this agent's announcement. If it carries a cluster id, prunes any members of other
+    /// clusters that were admitted before this agent had a cluster.
     pub(crate) fn set_own(&mut self, says: Announcement) {
         let (node_id, ours) = (says.node_id, says.cluster);
         if let Some(own) = self.list.get(says.node_id) {
@@ -124,7 +125,7 @@ impl Table {
         self.list.update(self.list.own().node_id, change);
     }
 
-    /// Applies an announcement from a datagram. A conflict changes nothing.
+    /// Applies an announcement from a datagram. On a conflict, the member list is unchanged.
     pub(crate) fn apply(
         &mut self,
         says: Announcement,
@@ -133,7 +134,7 @@ impl Table {
         self.place(Record::alive(says, renewal))
     }
 
-    /// Applies a record from a push/pull. A conflict changes nothing.
+    /// Applies a record from a push/pull. On a conflict, the member list is unchanged.
     pub(crate) fn apply_record(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (identity, intent, down_for_s) = (record.identity(), record.intent, record.down_for_s);
         let member = foca::Member::new(identity, record.incarnation, record.state);
@@ -155,7 +156,7 @@ impl Table {
         }
     }
 
-    /// Applies an intent; ignores it if the member is unknown.
+    /// Applies a leave intent, or ignores it if the member is unknown.
     pub(crate) fn apply_intent(&mut self, intent: Intent) -> Update {
         let entry = self.list.get(intent.node_id);
         let Some(entry) = entry.filter(|entry| intent.life >= entry.life()) else {
@@ -203,10 +204,11 @@ impl Table {
         Ok(Update::New)
     }
 
-    /// Adds a new member, or the new process of a known one.
+    /// Adds a new member, or replaces the entry of a member that has restarted.
     fn add_process(&mut self, record: Record) {
-        // A name that is in use is admitted only at the holder's own address: its data directory
-        // was wiped. Waiting until the old member fails would keep the new one out for seconds.
+        // A live member's name is admitted with a new node id only at the same address, which means
+        // that its data directory was wiped. Mark the old member down now, because waiting for the
+        // failure detector would keep the new member out for seconds.
         let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
         let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
         for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
@@ -214,7 +216,7 @@ impl Table {
         }
         let identity = record.identity();
         let mut entry = Entry::new(record.says, record.renewal);
-        // An intent may arrive before the announcement of the process that it is about.
+        // Keep the stored leave intent: it may refer to the new process and have arrived early.
         entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
         entry.observe(record.renewal, 0, record.state, self.now);
         self.list.insert(entry);
@@ -263,14 +265,15 @@ impl Table {
         self.update_own(|own| own.observe(renewal, 0, state, now));
     }
 
-    /// The live member whose node id this announcement claims from another address.
+    /// Returns the live member that has this announcement's node id, if the announcement comes from
+    /// a newer process at a different address.
     pub(crate) fn claimed(&self, says: &Announcement) -> Option<Identity> {
         let known = self.list.get(says.node_id)?;
         let is_claim = known.is_claimed_by(says) && says.is_newer(&known.says);
         (is_claim && says.node_id != self.list.own().node_id).then(|| known.identity())
     }
 
-    /// Declares a member down, unless another process has its node id by now.
+    /// Declares a member down, unless another process has since taken over its node id.
     pub(crate) fn mark_down(&mut self, member: &Identity) {
         if self.list.contains(member) {
             self.pending.feed.push(foca::Member::down(*member));
@@ -278,7 +281,7 @@ impl Table {
         }
     }
 
-    /// Lets the failure detector suspect a member, which refutes that if it is alive.
+    /// Marks a member as suspect in the failure detector. A live member will refute the suspicion.
     pub(crate) fn suspect(&mut self, member: &Identity) {
         let known = self.list.get(member.node_id);
         if let Some(entry) = known.filter(|it| !it.is_down() && it.identity() == *member) {
@@ -287,7 +290,8 @@ impl Table {
         }
     }
 
-    /// Ends the check of a member's home. If the member was not there, a waiting claim is granted.
+    /// Finishes the probe of a member's previous address. If the member was not found there,
+    /// applies the announcement held from its new address.
     pub(crate) fn forget_home(&mut self, node_id: NodeId) {
         self.claims.forget_home(node_id);
         if self.list.get(node_id).is_none() {
@@ -313,7 +317,7 @@ impl Table {
         }
     }
 
-    /// Declares a member down and pruned, in all lists.
+    /// Declares a member down, and broadcasts an intent to prune it from all member lists.
     pub(crate) fn prune(&mut self, member: Identity) {
         self.mark_down(&member);
         self.apply_intent(Intent::about(member, IntentKind::Prune));

@@ -1,7 +1,8 @@
-//! The rules that admit a member to the list, as functions of the list.
+//! The checks that a member must pass to be added to the member list.
 //!
-//! Unlike in Consul, a conflict between two members never refuses a third one. Consul refuses a
-//! whole list if any two of its members conflict, so one duplicate keeps all new members out.
+//! A conflict between two members never causes a third member to be refused. Consul, by contrast,
+//! refuses a whole list if any two of its members conflict, so one duplicate keeps all new members
+//! out.
 
 use std::collections::BTreeSet;
 
@@ -31,8 +32,8 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
     admit_name(list, says)
 }
 
-/// Checks the partner of a push/pull. Its announcement is first-hand, so a generation below the
-/// known one is not outdated news but a second process with the same node id.
+/// Checks the remote agent of a push/pull. Its announcement comes directly from a running process,
+/// so it cannot be stale gossip: an older generation means that two processes share the node id.
 pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     if let Some(Entry { says: known, .. }) = list.get(says.node_id) {
         let is_older = says.generation < known.generation;
@@ -45,8 +46,8 @@ pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     admit(list, says, foca::State::Alive)
 }
 
-/// Refuses a blank partner whose list has members of another cluster, or of two clusters. Such a
-/// partner would introduce the blank agents of each cluster to the other one.
+/// Refuses a peer that has no cluster id if its list contains members of another cluster, or of two
+/// clusters. Such a peer would leak new agents from each cluster into the other.
 pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record]) -> Verdict {
     if partner.cluster.is_some() {
         return Ok(());
@@ -70,8 +71,8 @@ pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record])
     })
 }
 
-/// Checks an announcement with this agent's node id. Only those of this process and of earlier ones
-/// are harmless.
+/// Checks an announcement that has this agent's node id. It is a conflict unless it comes from this
+/// process or from an earlier run.
 pub(super) fn admit_own(list: &List, says: &Announcement) -> Verdict {
     let own = list.own();
     let is_elsewhere = says.generation == own.generation && says.gossip_addr != own.gossip_addr;
@@ -81,7 +82,7 @@ pub(super) fn admit_own(list: &List, says: &Announcement) -> Verdict {
     Ok(())
 }
 
-/// All members are blank or belong to the same cluster.
+/// Checks that all members with a cluster id belong to the same cluster.
 fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     let ours = list.cluster();
     if says.cluster.is_none() || ours.is_none() || says.cluster == ours {

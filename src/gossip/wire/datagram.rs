@@ -1,17 +1,17 @@
-//! The frame of a datagram.
+//! Datagram framing and encryption.
 //!
 //! Layout: magic (2 bytes), version (1), mode (1: plain or encrypted), cluster tag (8), payload.
-//! The tag is the upper half of the cluster id, and zero while the sender is blank.
+//! The tag is the upper half of the cluster id, or zero if the sender has no cluster yet.
 
 use super::{MAGIC, Mismatch, VERSION};
 use crate::gossip::key::{Key, OVERHEAD_BYTES};
 use crate::gossip::keys::{Decrypted, Keys};
 use crate::types::ClusterId;
 
-/// The largest datagram in bytes. It fits an Ethernet frame with room for a tunnel header.
+/// Maximum datagram size in bytes. Fits in an Ethernet frame with room for a tunnel header.
 pub(crate) const DATAGRAM_BYTES_MAX: usize = 1_400;
 
-/// The largest payload in bytes, with room for encryption.
+/// Maximum payload size in bytes, leaving room for the header and encryption overhead.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - HEADER_BYTES - OVERHEAD_BYTES;
 
 const HEADER_BYTES: usize = 12;
@@ -21,9 +21,9 @@ const MODE_ENCRYPTED: u8 = 1;
 /// Why a datagram was dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dropped {
-    /// The datagram is not of this protocol, or of another version of it.
+    /// The datagram uses another protocol or protocol version.
     Malformed,
-    /// The datagram does not fit the keys of this agent.
+    /// The datagram's encryption does not match this agent's keys.
     Key(Mismatch),
     /// The datagram comes from another cluster.
     OtherCluster,
@@ -33,14 +33,14 @@ pub(crate) enum Dropped {
 #[derive(Debug, Clone)]
 pub(crate) struct Encryption {
     keys: Option<Keys>,
-    /// With keys, refuse unencrypted messages (`encrypt_verify_incoming`).
+    /// Whether to reject unencrypted messages when keys are set (`encrypt_verify_incoming`).
     pub(crate) verify_incoming: bool,
-    /// With keys, encrypt outgoing messages (`encrypt_verify_outgoing`).
+    /// Whether to encrypt outgoing messages when keys are set (`encrypt_verify_outgoing`).
     pub(crate) verify_outgoing: bool,
 }
 
 impl Encryption {
-    /// With keys, all messages are encrypted; without, none.
+    /// Requires encryption in both directions if `keys` is set, and disables it otherwise.
     pub(crate) const fn new(keys: Option<Keys>) -> Self {
         Self {
             keys,
@@ -49,14 +49,13 @@ impl Encryption {
         }
     }
 
-    /// Replaces the keys, if there are any.
+    /// Replaces the keys. Does nothing if encryption is disabled.
     pub(crate) fn renew(&mut self, keys: Keys) {
         if let Some(held) = &mut self.keys {
             *held = keys;
         }
     }
 
-    /// The keys.
     pub(crate) const fn keys(&self) -> Option<&Keys> {
         self.keys.as_ref()
     }
@@ -71,7 +70,8 @@ impl Encryption {
         self.keys().filter(|_| is_encrypted || self.verify_incoming)
     }
 
-    /// Frames a payload. Returns `None` if the operating system has no random numbers.
+    /// Adds the header to a payload, and encrypts the payload if enabled. Returns `None` if the
+    /// operating system fails to provide a random nonce.
     pub(crate) fn wrap(&self, cluster: Option<ClusterId>, payload: &[u8]) -> Option<Vec<u8>> {
         let mode = if self.key().is_some() {
             MODE_ENCRYPTED
@@ -92,8 +92,8 @@ impl Encryption {
         Some(out)
     }
 
-    /// Returns the payload, unless it is from another cluster. The tag is checked after decryption,
-    /// so that a sender without the key cannot cause a conflict report.
+    /// Validates and decrypts a datagram, and returns its payload. The cluster tag is checked after
+    /// decryption, so that a sender without the key cannot trigger a conflict report.
     pub(crate) fn open(
         &self,
         cluster: Option<ClusterId>,
@@ -131,7 +131,7 @@ impl Encryption {
     }
 }
 
-/// Whether the header of a datagram names a cluster.
+/// Whether the datagram's header has a non-zero cluster tag.
 pub(crate) fn is_of_cluster(datagram: &[u8]) -> bool {
     let said = datagram
         .split_at_checked(HEADER_BYTES)
@@ -139,7 +139,8 @@ pub(crate) fn is_of_cluster(datagram: &[u8]) -> bool {
     said.is_some_and(|(_, theirs)| theirs != tag(None))
 }
 
-/// The upper half of the id. It contains the version of the UUID, so it is never zero.
+/// The upper half of the cluster id, or zero for `None`. A real id never yields zero, because this
+/// half contains the UUID version.
 fn tag(cluster: Option<ClusterId>) -> [u8; 8] {
     let bytes = cluster.unwrap_or_default().bits().to_be_bytes();
     bytes.first_chunk().copied().unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The requests and answers of TCP exchanges.
+//! The requests and responses of TCP exchanges.
 
 use std::net::SocketAddr;
 
@@ -9,10 +9,11 @@ use crate::gossip::error::GossipError;
 use crate::gossip::keys::{KeyChange, Keys};
 use crate::types::{ClusterId, NodeId};
 
-/// The most records in one list: twenty times the largest cluster that was measured.
+/// Maximum number of records in a member list: twenty times the largest cluster size measured.
 const RECORDS_MAX: usize = 20_000;
 
-/// The largest answer to a keyring operation, in bytes: nine keys, or an error with a file name.
+/// Maximum size of a keyring response in bytes. Enough for nine keys, or an error that includes a
+/// file name.
 const KEYS_BYTES_MAX: usize = 8 * 1_024;
 
 const KIND_LIST: u8 = 1;
@@ -25,8 +26,8 @@ const KIND_DEFERRED: u8 = 7;
 const KIND_KEYRING: u8 = 8;
 const KIND_KEYS: u8 = 9;
 
-/// The generation of a process and the revision of its keyring. A change names the version that it
-/// applies to, so that a recorded request cannot be replayed.
+/// The process generation and keyring revision of a member. A change request includes the version
+/// that it applies to, so that a captured request cannot be replayed.
 pub(crate) type KeyringVersion = (u64, u64);
 
 /// A change to the keyring, or `None` to read it.
@@ -35,12 +36,12 @@ pub(crate) type KeyringRequest = Option<(KeyChange, KeyringVersion)>;
 /// The keyring after a request, or why the request failed.
 pub(crate) type KeyringAnswer = Result<(Keys, KeyringVersion), String>;
 
-/// The whole list of one member.
+/// An agent's complete member list, as sent in a push/pull.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemberList {
     /// The sender.
     pub(crate) from: Record,
-    /// All other members that it knows.
+    /// All other members that the sender knows.
     pub(crate) others: Vec<Record>,
 }
 
@@ -56,31 +57,31 @@ impl MemberList {
     }
 }
 
-/// One message.
+/// A request or response sent over TCP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// The request or the answer of a push/pull.
+    /// A push/pull request or response.
     List(Box<MemberList>),
     /// A push/pull request for one member. Another agent at its address must not merge the list.
     ListFor(NodeId, Box<MemberList>),
-    /// The request is for another node.
+    /// Response: the request was addressed to another node id.
     WrongNode,
-    /// The caller has reached itself.
+    /// Response: the requesting agent has connected to itself.
     Own,
-    /// The caller is refused.
+    /// Response: the requesting agent is refused because of this conflict.
     Refused(Box<Conflict>),
-    /// The listener is leaving and admits no more members.
+    /// Response: the agent is leaving and admits no more members.
     Leaving,
-    /// The listener waits for its own join sources first.
+    /// Response: the agent defers the member list until it has tried its own join sources.
     Deferred,
     /// A keyring operation for this member. Since version 0.2.
     Keyring(NodeId, KeyringRequest),
-    /// The answer to `Keyring`.
+    /// The response to `Keyring`.
     Keys(KeyringAnswer),
 }
 
 impl Message {
-    /// Addresses a list to one member only, if a member is given.
+    /// Turns a `List` into a `ListFor` if `member` is set.
     pub(crate) fn to(self, member: Option<NodeId>) -> Self {
         match (self, member) {
             (Self::List(list), Some(node_id)) => Self::ListFor(node_id, list),
@@ -88,7 +89,7 @@ impl Message {
         }
     }
 
-    /// Whether the message must be encrypted, whatever `encrypt_verify_*` say.
+    /// Whether the message must be encrypted regardless of the `encrypt_verify_*` settings.
     pub(crate) const fn is_secret(&self) -> bool {
         matches!(self, Self::Keyring(..) | Self::Keys(_))
     }
@@ -101,7 +102,7 @@ impl Message {
         }
     }
 
-    /// The error for a caller that got this message instead of the answer that it asked for.
+    /// Converts a negative or unexpected response from `addr` into an error.
     pub(crate) fn into_error(self, addr: SocketAddr) -> GossipError {
         let what = "answer";
         match self {
@@ -112,7 +113,7 @@ impl Message {
         }
     }
 
-    /// The bytes of the message.
+    /// Encodes the message as a kind byte followed by its body.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {

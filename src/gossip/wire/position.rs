@@ -1,12 +1,13 @@
-//! A network coordinate, as the acknowledgement of a probe carries it.
+//! The wire format of a network coordinate, which is piggybacked on probe acks.
 //!
-//! It is an item like news, with a first byte that news does not use. Version 0.1 skips such items.
+//! It is framed like a [`News`](super::News) item, but starts with a byte that `News` never uses.
+//! Agents of version 0.1 skip such items.
 
 use serde::{Deserialize, Serialize};
 
 const KIND: u8 = 0x40;
 
-/// The largest accepted magnitude of any number. Real round trips are below a second.
+/// Maximum magnitude of any coordinate component. Real round-trip times are below a second.
 const NUMBER_MAX: f64 = 10.0;
 
 /// A [`Coordinate`](crate::types::Coordinate) with Consul's eight dimensions, in seconds.
@@ -29,7 +30,8 @@ impl Position {
         position.filter(Self::is_valid)
     }
 
-    /// One `NaN` would otherwise spread to the coordinates of all members.
+    /// Whether all components are finite and in range. Without this check, one `NaN` would spread
+    /// to the coordinates of all members.
     pub(crate) fn is_valid(&self) -> bool {
         let mut numbers = self
             .vec

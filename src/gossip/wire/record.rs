@@ -1,4 +1,4 @@
-//! Data about one member: news in datagrams, and records in a push/pull.
+//! The wire formats of member data: [`News`] in datagrams, and [`Record`] in push/pulls.
 
 use std::net::SocketAddr;
 
@@ -9,11 +9,12 @@ use crate::gossip::error::GossipError;
 use crate::gossip::identity::{Identity, Life};
 use crate::types::{Announcement, NodeId};
 
-/// The largest record in bytes. It fits an encrypted datagram together with foca's header of at
-/// most 220 bytes.
+/// Maximum record size in bytes. A record fits in an encrypted datagram together with foca's header
+/// of at most 220 bytes.
 const RECORD_BYTES_MAX: usize = 1_100;
 
-/// The longest version string in bytes: several times the length of a Cargo version with a suffix.
+/// Maximum length of a version string in bytes, several times that of a Cargo version with a
+/// suffix.
 const BUILD_BYTES_MAX: usize = 64;
 
 /// Why a member leaves.
@@ -21,18 +22,19 @@ const BUILD_BYTES_MAX: usize = 64;
 pub(crate) enum IntentKind {
     /// An operator marked a failed member as left.
     Forced,
-    /// The member announced that it leaves.
+    /// The member announced that it is leaving.
     Leave,
     /// The member is to be removed from all lists.
     Prune,
 }
 
-/// An intent to leave. It applies to one life of a member, and not to later ones.
+/// A leave intent: marks a member's departure as deliberate rather than a failure. It no longer
+/// applies once the member restarts or rejoins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Intent {
     /// The member that the intent is about.
     pub(crate) node_id: NodeId,
-    /// The life that the intent is about.
+    /// The period of membership that the intent applies to.
     pub(crate) life: Life,
     /// Why the member leaves.
     pub(crate) kind: IntentKind,
@@ -54,17 +56,17 @@ impl Intent {
     }
 }
 
-/// An item that is piggybacked on datagrams.
+/// A broadcast about one member, piggybacked on datagrams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum News {
     /// The announcement of a member.
     Says {
         /// The announcement.
         says: Announcement,
-        /// How often the member's process has rejoined.
+        /// How many times the member's process has rejoined after being declared down.
         renewal: u32,
     },
-    /// An intent about a member.
+    /// A leave intent.
     Intent(Intent),
 }
 
@@ -73,13 +75,13 @@ pub(crate) enum News {
 pub(crate) struct Record {
     /// The member's latest announcement.
     pub(crate) says: Announcement,
-    /// How often the member's process has rejoined.
+    /// How many times the member's process has rejoined after being declared down.
     pub(crate) renewal: u32,
-    /// The failure detector's counter of refuted suspicions.
+    /// The SWIM incarnation number, which the member increments to refute a suspicion.
     pub(crate) incarnation: u16,
     /// The member's state in the failure detector.
     pub(crate) state: foca::State,
-    /// The newest intent about the member.
+    /// The newest leave intent for the member.
     pub(crate) intent: Option<Intent>,
     /// Seconds since the member was found down; zero while it is up.
     pub(crate) down_for_s: u32,
@@ -113,7 +115,7 @@ pub(crate) fn check_size(says: &Announcement) -> Result<(), GossipError> {
     Ok(())
 }
 
-/// The size of an announcement as news, with the longest possible renewal.
+/// The encoded size of an announcement as [`News`], assuming the largest `renewal` value.
 fn record_bytes(says: &Announcement) -> usize {
     let news = News::Says {
         says: says.clone(),
@@ -122,12 +124,12 @@ fn record_bytes(says: &Announcement) -> usize {
     encode_news(&news).map_or(usize::MAX, |bytes| bytes.len())
 }
 
-/// Encodes news. With these types, that cannot fail.
+/// Encodes a broadcast. Serialising these types never fails in practice.
 pub(crate) fn encode_news(news: &News) -> Option<Vec<u8>> {
     postcard::to_stdvec(news).ok()
 }
 
-/// Parses news; trailing bytes are an error.
+/// Parses a broadcast. Trailing bytes are an error.
 pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
     let malformed = Malformed { what: "news" };
     if bytes.len() > RECORD_BYTES_MAX {
@@ -153,7 +155,7 @@ pub(super) fn encode_record(record: &Record, out: &mut Vec<u8>) {
     }
 }
 
-/// Takes the first record off the bytes.
+/// Parses the first record and advances `bytes` past it.
 pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
     let malformed = Malformed { what: "record" };
     let (record, rest): (Record, _) =
@@ -166,8 +168,8 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
     }
 }
 
-/// An address like `0.0.0.0` would make agents call themselves. The version is printed in tables
-/// and logs, so it must be short and printable.
+/// Validates a received announcement. An address like `0.0.0.0` would make agents connect to
+/// themselves. The version string appears in tables and logs, so it must be short and printable.
 fn is_sound(says: &Announcement) -> bool {
     let build = says.build.as_bytes();
     let is_version = build.len() <= BUILD_BYTES_MAX && build.iter().all(u8::is_ascii_graphic);

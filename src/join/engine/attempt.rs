@@ -73,7 +73,7 @@ impl Engine {
         self.forget_unlisted();
     }
 
-    /// How many refreshes an answer stays valid for. Zero for an incomplete answer, because the
+    /// How many refreshes a lookup result stays valid for. Zero for a partial result, because the
     /// missing part has no TTL.
     fn refreshes_of(&self, found: &Found) -> u32 {
         let fresh_for = found.fresh_for.filter(|_| found.complete);
@@ -139,11 +139,11 @@ impl Engine {
         }
     }
 
-    /// Handles a failed attempt: stops the engine, ends the source, or schedules a retry.
+    /// Handles a failed attempt: stops the engine, gives up on the source, or schedules a retry.
     ///
-    /// A source that lists this agent is never fatal or exhausted. Consul counts reaching its own
-    /// address as a join, so a first server that lists itself waits indefinitely for the others.
-    /// Ours must too.
+    /// A source that lists this agent's own address never stops the engine or runs out of attempts.
+    /// This matches Consul, which counts reaching its own address as a join, so that the first
+    /// server to start waits indefinitely for the others.
     fn fail(&mut self, id: SourceId, attempt: u32, failure: Failure, actions: &mut Actions) {
         let is_used_up = !self.was_joined && self.policy.is_used_up(attempt);
         let Some(source) = self.source_mut(id) else {
@@ -182,10 +182,10 @@ impl Engine {
         self.pause(id, attempt, failure.retry, actions);
     }
 
-    /// Schedules the next attempt, unless this round needs no more.
+    /// Schedules the source's next attempt, unless the agent has joined and knows a leader.
     fn pause(&mut self, id: SourceId, attempt: u32, retry: Retry, actions: &mut Actions) {
         let is_content = self.is_content();
-        // Short pauses would use up `retry_max` too quickly.
+        // Avoid fast retries while `retry_max` applies, because they would use it up too quickly.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
         let policy = self.policy.clone();
         let Some(source) = self.source_mut(id) else {
@@ -208,7 +208,7 @@ impl Engine {
         actions.push(Action::Sleep { token, window });
     }
 
-    /// The source that awaits the end of a join under this token, and the number of the attempt.
+    /// Returns the source and attempt number of the join in progress that has this token.
     fn joining(&mut self, token: Token) -> Option<(SourceId, u32)> {
         let (id, source) = self.source_of(token)?;
         match source.activity {
@@ -241,7 +241,6 @@ impl Engine {
 }
 
 impl Failure {
-    /// A transient failure.
     const fn passing(reason: Reason) -> Self {
         Self {
             reason,
@@ -250,7 +249,7 @@ impl Failure {
     }
 }
 
-/// The addresses in their order, without repetitions.
+/// Removes duplicate addresses, preserving order.
 fn each_once(mut addresses: Vec<Address>) -> Vec<Address> {
     let mut seen = BTreeSet::new();
     addresses.retain(|address| seen.insert(address.clone()));

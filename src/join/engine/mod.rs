@@ -11,7 +11,7 @@ use super::{
     backoff,
 };
 
-/// The retry-join state machine. The documentation of the module `join` says how to drive it.
+/// The retry-join state machine. See the [module documentation](crate::join) for how to drive it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Engine {
     policy: Policy,
@@ -25,7 +25,8 @@ pub struct Engine {
     is_leader_known: bool,
     /// The token of the last refresh.
     last_refresh: Token,
-    /// Index of the API source that is first in turn at the next refresh.
+    /// The source index at which the next refresh starts, so that API sources are queried
+    /// round-robin.
     turn: usize,
 }
 
@@ -34,11 +35,11 @@ pub struct Engine {
 pub enum Phase {
     /// Not started yet. Events only update what the engine knows.
     New,
-    /// Looking for others, or for a leader.
+    /// Looking for other agents, or for a leader.
     Seeking,
-    /// Joined, and a leader is known; waits for the refresh.
+    /// Idle until the next periodic refresh, because the agent has joined and knows a leader.
     Resting {
-        /// The refresh that is awaited.
+        /// The token of the pending refresh timer.
         token: Token,
     },
     /// The engine has stopped and ignores all events.
@@ -46,7 +47,7 @@ pub enum Phase {
 }
 
 impl Engine {
-    /// Makes an engine that has not begun. A source's place in the list is its [`SourceId`].
+    /// Creates an engine in [`Phase::New`]. A source's index in `sources` is its [`SourceId`].
     /// Sources beyond 65,536 are ignored; the configuration's limit is far lower.
     pub fn new(policy: Policy, sources: impl IntoIterator<Item = impl Into<Manner>>) -> Self {
         let numbered = (0..=u16::MAX).zip(sources);
@@ -96,8 +97,8 @@ impl Engine {
         &self.sources
     }
 
-    /// Why the agent is still searching; none while the engine rests or is stopped. Of several
-    /// sources that failed, the first one's reason is given; [`Engine::sources`] has each.
+    /// Why the agent is still searching; `None` if the engine is idle or stopped. If several
+    /// sources failed, returns the first source's reason; see [`Engine::sources`] for the others.
     pub fn reason(&self) -> Option<Reason> {
         match self.phase {
             Phase::Resting { .. } | Phase::Stopped(_) => return None,
@@ -118,7 +119,7 @@ impl Engine {
         Some(failure.unwrap_or(Reason::Looking))
     }
 
-    /// What each source has shown so far.
+    /// The addresses that each source has listed so far, and which of them were reached.
     pub fn evidence(&self) -> Vec<Evidence> {
         let numbered = (0..=u16::MAX).zip(&self.sources);
         numbered

@@ -21,8 +21,8 @@ impl Engine {
         }
     }
 
-    /// Starts a round over the sources whose last answer may have expired. API sources take turns,
-    /// so a healthy agent queries one per refresh, however many it has.
+    /// Starts a round over the sources whose last result may have expired. API sources take turns,
+    /// so a healthy agent queries only one of them per refresh.
     pub(super) fn refresh(&mut self, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));
@@ -46,7 +46,8 @@ impl Engine {
         }
     }
 
-    /// Starts a source whose content changed, unless it is busy or has ended permanently.
+    /// Queries a source whose content changed, unless it has an attempt in progress or is
+    /// misconfigured.
     pub(super) fn on_changed(&mut self, id: SourceId, actions: &mut Actions) {
         let place = usize::from(id.0);
         if self.sources.get(place).is_some_and(Source::is_startable) {
@@ -56,11 +57,12 @@ impl Engine {
         }
     }
 
-    /// Decides whether to rest, give up or keep trying.
+    /// Decides whether to go idle, give up or keep trying.
     ///
-    /// The engine rests once it has joined, knows a leader, and every source has completed an
-    /// attempt in this round. The last condition keeps a quick success from hiding what a slower
-    /// source knows. It is always met eventually, because attempts have deadlines.
+    /// The engine goes idle once the agent has joined, a leader is known, and every source has
+    /// completed an attempt in this round. The last condition ensures that a slow source's
+    /// addresses are tried even if a faster source succeeds. It is always met eventually, because
+    /// attempts have deadlines.
     pub(super) fn settle(&mut self, actions: &mut Actions) {
         if self.phase != Phase::Seeking {
             return;
@@ -85,8 +87,8 @@ impl Engine {
         self.is_joined && self.is_leader_known
     }
 
-    /// Whether to give up: the agent never joined, all sources have ended, and `retry_max` is set.
-    /// Without `retry_max` the agent keeps running, as in Consul, because others may join it.
+    /// Whether to give up: the agent never joined, no source will be retried, and `retry_max` is
+    /// set. Without `retry_max` the agent keeps running, as in Consul, because others may join it.
     fn is_hopeless(&self) -> bool {
         let has_sources = !self.sources.is_empty();
         let are_ended = self.sources.iter().all(Source::is_ended);

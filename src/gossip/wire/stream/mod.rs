@@ -1,10 +1,11 @@
 //! The frame of a TCP message: a header, then chunks that are encrypted separately.
 //!
-//! Header: magic (2 bytes), version (1), mode (1), cluster id (16, zero while blank). Chunk: its
-//! length with the highest bit set on the last one (4 bytes, big-endian), then its bytes.
+//! Header: magic (2 bytes), version (1), mode (1), cluster id (16, zero if the sender has no
+//! cluster). Chunk: length (4 bytes, big-endian, highest bit set on the last chunk), then the data.
+//!
 //! Encryption authenticates the header, the direction and the position of each chunk, so that no
-//! chunk can be moved, dropped or reflected. A header without chunks reports a key mismatch in its
-//! mode.
+//! chunk can be reordered, dropped or reflected. A key mismatch is reported by a header without
+//! chunks, whose mode byte gives the cause.
 
 #[cfg(test)]
 mod tests;
@@ -18,10 +19,10 @@ use crate::gossip::key::{Key, OVERHEAD_BYTES};
 use crate::gossip::keys::{Decrypted, Keys};
 use crate::types::ClusterId;
 
-/// The largest message in bytes; enough for the longest list.
+/// Maximum message size in bytes; enough for the longest allowed member list.
 const MESSAGE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 
-/// The largest chunk before encryption, in bytes.
+/// Maximum chunk size before encryption, in bytes.
 const CHUNK_BYTES_MAX: usize = 16 * 1_024;
 
 const HEADER_BYTES: usize = 20;
@@ -33,7 +34,7 @@ const MODE_WRONG_KEY: u8 = 2;
 const MODE_UNENCRYPTED: u8 = 3;
 const MODE_NO_KEY: u8 = 4;
 
-/// Why a receiver cannot accept a message with its keys.
+/// How a message's encryption conflicts with the receiver's keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Mismatch {
     #[error("the message is encrypted with a key that this agent does not have")]
@@ -49,22 +50,22 @@ pub(crate) enum Mismatch {
 pub(crate) enum Side {
     /// The agent that opened the connection.
     Caller,
-    /// The agent that accepted it.
+    /// The agent that accepted the connection.
     Listener,
 }
 
-/// What a stream begins with.
+/// The header that precedes every TCP message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     mode: u8,
-    /// The writer's cluster; none while it is blank.
+    /// The sender's cluster id; `None` if it has no cluster yet.
     pub(crate) cluster: Option<ClusterId>,
 }
 
-/// Why no message came through. The stream is of no use afterwards.
+/// Why a message could not be sent or received. The stream is unusable afterwards.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamError {
-    /// The stream broke, or ended too early.
+    /// The connection failed or was closed early.
     #[error("{operation} a stream")]
     Io {
         /// What was being done.
@@ -72,16 +73,16 @@ pub(crate) enum StreamError {
         /// The I/O error.
         source: io::Error,
     },
-    /// The bytes are not of this protocol, or break a bound of it.
+    /// The data does not follow the protocol, or exceeds a size limit.
     #[error(transparent)]
     Malformed(Malformed),
-    /// The received message does not fit this agent's keys.
+    /// The received message's encryption does not match this agent's keys.
     #[error(transparent)]
     Unreadable(Mismatch),
-    /// The other agent reports that the sent message does not fit its keys.
+    /// The remote agent reports that the sent message's encryption does not match its keys.
     #[error("the other agent cannot decrypt the message")]
     Rejected(Mismatch),
-    /// The operating system has no random numbers for a nonce.
+    /// The operating system failed to provide random bytes for a nonce.
     #[error("the system has no random numbers")]
     Randomness,
 }
@@ -181,7 +182,7 @@ pub(crate) async fn write_message<W: AsyncWrite + Unpin>(
     })
 }
 
-/// Tells the other agent why its message was not accepted.
+/// Writes a header-only response that reports a key mismatch to the remote agent.
 pub(crate) async fn write_mismatch<W: AsyncWrite + Unpin>(
     stream: &mut W,
     cluster: Option<ClusterId>,
