@@ -40,10 +40,10 @@ impl View {
             return true;
         }
         let threshold = self.config.last_contact_threshold;
-        let patience = threshold.saturating_add(self.heartbeat.saturating_mul(2));
-        let in_time = peer.last_answer.is_some_and(|ago| ago <= patience);
-        let lacks = self.last_index.saturating_sub(peer.matched);
-        let keeps_up = peer.matched > 0 && lacks <= self.config.max_trailing_logs;
+        let timeout = threshold.saturating_add(self.heartbeat.saturating_mul(2));
+        let in_time = peer.last_answer.is_some_and(|ago| ago <= timeout);
+        let lag = self.last_index.saturating_sub(peer.matched);
+        let keeps_up = peer.matched > 0 && lag <= self.config.max_trailing_logs;
         in_time && keeps_up && self.is_alive(peer.raft_id)
     }
 }

@@ -43,7 +43,9 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
         };
         // Servers that leave at the same time can commit each other's removal while they still run.
         let may_go = match cause {
-            Cause::Left => goes_on(view, peer, |rest| is_leaving_yet_there(view, rest)),
+            Cause::Left => {
+                keeps_quorum_counting(view, peer, |rest| is_leaving_but_responsive(view, rest))
+            }
             _ => keeps_quorum(view, peer),
         };
         if peer.is_voter && !may_go {
@@ -58,11 +60,11 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
 
 /// Whether enough voters are alive without this peer to keep a quorum, and to commit its removal.
 fn keeps_quorum(view: &View, without: &Peer) -> bool {
-    goes_on(view, without, |_| false)
+    keeps_quorum_counting(view, without, |_| false)
 }
 
 /// Like [`keeps_quorum`], but voters for which `counts` is true also count as alive.
-fn goes_on(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool {
+fn keeps_quorum_counting(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool {
     let rest = || {
         view.peers
             .iter()
@@ -74,7 +76,7 @@ fn goes_on(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool 
 
 /// Whether a voter has announced that it is leaving but still responds. The voter may be the leader
 /// itself.
-fn is_leaving_yet_there(view: &View, peer: &Peer) -> bool {
+fn is_leaving_but_responsive(view: &View, peer: &Peer) -> bool {
     let status = view.server(peer.raft_id).map(|server| server.status);
     let has_left = matches!(status, Some(MemberStatus::Leaving | MemberStatus::Left));
     has_left && (peer.is_answering || peer.raft_id == view.own)

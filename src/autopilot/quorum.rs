@@ -77,7 +77,7 @@ pub fn quorum_lost(
 }
 
 impl QuorumLost {
-    fn has_deaf(&self) -> bool {
+    fn has_unresponsive(&self) -> bool {
         let mut missing = self.missing.iter();
         missing.any(|voter| voter.absence == Absence::Deaf)
     }
@@ -101,7 +101,7 @@ impl fmt::Display for QuorumLost {
         if more > 0 {
             write!(f, ", {more} more")?;
         }
-        if self.has_deaf() {
+        if self.has_unresponsive() {
             f.write_str("; check whether the live servers hang, and open their server ports")?;
         }
         f.write_str(

@@ -105,7 +105,7 @@ fn own_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     }
     let expectation = view.own.expectation;
     let agrees = match expectation {
-        told if !told.is_told() => true,
+        told if !told.is_set() => true,
         Expectation::Servers(expect) => usize::try_from(expect) == Ok(proposal.members.len()),
         Expectation::Nothing | Expectation::Alone => false,
     };
@@ -153,7 +153,7 @@ fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
             (None, Fate::Pending)
         }
         _ if ledger.is_over(proposal.ballot) => (None, Fate::Dead),
-        _ if !may_renounce(view, proposal) => (None, Fate::Unbound),
+        _ if !may_abort(view, proposal) => (None, Fate::Unbound),
         // This server is permanently in another cluster, so it will never promise this proposal.
         Seat::Member(_) => (None, Fate::Dead),
         _ if !ledger.has_room(proposal.ballot.proposer, knows_proposer(view, proposal)) => {
@@ -166,7 +166,7 @@ fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
 /// Whether this server may abort a proposal by declaring that it will never promise. The server
 /// must be a proposed member other than the proposer, must not have lost its [`Ledger`], and must
 /// not have committed a bootstrap in raft.
-fn may_renounce(view: &View, proposal: &Proposal) -> bool {
+fn may_abort(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
     let has_founded =
         matches!(view.ledger.seat(), Seat::Founding(_)) && view.own.raft == Raft::Committed;

@@ -115,7 +115,7 @@ fn lost(view: &View) -> Option<Decision> {
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
-        .filter(|(_, is_own_word)| *is_own_word)
+        .filter(|(_, is_first_hand)| *is_first_hand)
         .find_map(|(cluster, _)| {
             let ledger = view.ledger.with_heard(cluster)?;
             let change = Change::Heard(cluster);
@@ -151,8 +151,8 @@ fn join(view: &View) -> Option<Decision> {
 /// Rule 3: a server without `bootstrap_expect` or `-bootstrap` never proposes, but another server
 /// may include it as a member.
 fn not_asked(view: &View) -> Option<Decision> {
-    let is_told = view.own.expectation.is_told();
-    (!is_told).then_some(Decision::Wait(Waiting::NotAsked))
+    let is_set = view.own.expectation.is_set();
+    (!is_set).then_some(Decision::Wait(Waiting::NotAsked))
 }
 
 /// Queries each live server whose state is unknown or stale. A server counts as
@@ -178,7 +178,7 @@ fn mismatch(view: &View) -> Option<Decision> {
     }
     let others: Vec<(NodeName, Expectation)> = view
         .alive()
-        .filter(|peer| peer.expectation.is_told() && peer.expectation != own)
+        .filter(|peer| peer.expectation.is_set() && peer.expectation != own)
         .map(|peer| (peer.server.name.clone(), peer.expectation))
         .collect();
     (!others.is_empty()).then_some(Decision::Wait(Waiting::Mismatch { own, others }))
@@ -242,7 +242,7 @@ fn unheard(view: &View) -> Option<Decision> {
 /// Rule 6: among the servers with `bootstrap_expect`, the smallest node id proposes and the others
 /// wait.
 fn stand_by(view: &View) -> Option<Decision> {
-    let proposer = told_alike(view).into_iter().next()?;
+    let proposer = with_same_setting(view).into_iter().next()?;
     (proposer != &view.own.server).then(|| {
         Decision::Wait(Waiting::StandBy {
             proposer: proposer.name.clone(),
@@ -274,16 +274,16 @@ fn propose(view: &View) -> Decision {
 /// servers with the same `bootstrap_expect`, then, as in Consul, those without that setting. Each
 /// group is sorted by node id.
 fn founders(view: &View) -> impl Iterator<Item = &Server> {
-    let untold: BTreeSet<&Server> = view
+    let without_setting: BTreeSet<&Server> = view
         .blank()
-        .filter(|peer| !peer.expectation.is_told())
+        .filter(|peer| !peer.expectation.is_set())
         .map(|peer| &peer.server)
         .collect();
-    told_alike(view).into_iter().chain(untold)
+    with_same_setting(view).into_iter().chain(without_setting)
 }
 
 /// This server and the [blank](Standing::Blank) servers with the same bootstrap setting.
-fn told_alike(view: &View) -> BTreeSet<&Server> {
+fn with_same_setting(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()
         .filter(|peer| peer.expectation == view.own.expectation)

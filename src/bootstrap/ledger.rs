@@ -14,7 +14,7 @@ use super::{Ballot, Proposal, Server, Standing};
 
 /// Maximum number of existing clusters to record. A server that knows of two already joins neither,
 /// so a small limit is enough.
-const HEARD_MAX: usize = 8;
+const KNOWN_CLUSTERS_MAX: usize = 8;
 
 /// Maximum number of proposers whose last finished round is recorded. Keeps a peer that forges
 /// proposer ids from filling the disk.
@@ -24,7 +24,7 @@ const PROPOSERS_MAX: usize = 1024;
 /// proposers than this. Forged proposer ids therefore cause a bounded number of writes and cannot
 /// crowd out real proposers. The value is far above the number of real proposers that ever
 /// disappear from a deployment.
-const STRANGERS_MAX: usize = 64;
+const UNKNOWN_PROPOSERS_MAX: usize = 64;
 
 /// A server's persistent bootstrap state. The driver writes it atomically and syncs it before
 /// acting on it.
@@ -180,7 +180,7 @@ impl Ledger {
 
     /// Records a committed cluster (rule 1), unless it is already known or the list is full.
     pub fn with_heard(&self, cluster: ClusterId) -> Option<Self> {
-        let is_news = self.heard.len() < HEARD_MAX && !self.heard.contains(&cluster);
+        let is_news = self.heard.len() < KNOWN_CLUSTERS_MAX && !self.heard.contains(&cluster);
         if !is_news || self.cluster().is_some() {
             return None;
         }
@@ -262,7 +262,7 @@ impl Ledger {
         let most = if is_known {
             PROPOSERS_MAX
         } else {
-            STRANGERS_MAX
+            UNKNOWN_PROPOSERS_MAX
         };
         self.over.len() < most || self.over.contains_key(&proposer)
     }

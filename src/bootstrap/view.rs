@@ -243,7 +243,7 @@ impl View {
 
 impl Expectation {
     /// Whether `bootstrap_expect` or `-bootstrap` is set.
-    pub(super) const fn is_told(self) -> bool {
+    pub(super) const fn is_set(self) -> bool {
         !matches!(self, Self::Nothing | Self::Servers(0))
     }
 }

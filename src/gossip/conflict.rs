@@ -76,7 +76,7 @@ impl Party {
     }
 
     /// Formats the party as `'name' at address`, omitting the name if it is unknown.
-    fn placed(&self) -> String {
+    fn name_and_addr(&self) -> String {
         match &self.name {
             Some(name) => format!("'{name}' at {}", self.addr),
             None => format!("at {}", self.addr),
@@ -135,7 +135,7 @@ pub struct Conflict {
 impl Conflict {
     /// Converts a received conflict to the refused agent's point of view, swapping `ours` and
     /// `theirs`.
-    pub(crate) fn seen_from_the_refused(self) -> Self {
+    pub(crate) fn swap_sides(self) -> Self {
         Self {
             kind: self.kind,
             ours: self.theirs,
@@ -172,20 +172,20 @@ impl Conflict {
         write!(
             f,
             "Member {} belongs to {}, ",
-            self.theirs.placed(),
+            self.theirs.name_and_addr(),
             name(self.theirs.cluster, &self.theirs)
         )?;
         match self.kind {
             ConflictKind::AmbiguousCluster => write!(
                 f,
                 "while {} is with members of {}; a blank agent between two clusters joins neither",
-                self.ours.placed(),
+                self.ours.name_and_addr(),
                 name(self.ours.cluster, &self.ours)
             ),
             _ => write!(
                 f,
                 "{} to {}",
-                self.ours.placed(),
+                self.ours.name_and_addr(),
                 name(self.ours.cluster, &self.ours)
             ),
         }
@@ -265,7 +265,7 @@ pub(crate) mod tests {
     #[test]
     fn what_was_refused_sees_itself_first_and_knows_who_said_no() {
         for (own, by) in [(true, RefusedBy::Other), (false, RefusedBy::Third)] {
-            let seen = conflict(ConflictKind::NodeId, own).seen_from_the_refused();
+            let seen = conflict(ConflictKind::NodeId, own).swap_sides();
             assert_eq!((seen.ours, seen.theirs), (party("x", 2), party("y", 1)));
             assert_eq!(seen.refused_by, Some(by));
         }

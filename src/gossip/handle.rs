@@ -24,7 +24,7 @@ use super::driver::{
 use super::error::GossipError;
 use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
-use super::machine::{Machine, Notice};
+use super::machine::{LeavePlan, Machine};
 use super::wire::{Encryption, is_reachable};
 use crate::host::Host;
 use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
@@ -33,10 +33,10 @@ use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 const JOINS_AT_ONCE: usize = 16;
 
 /// The delay before an agent that has left retransmits its final datagrams.
-const LAST_ROUND: Duration = Duration::from_millis(20);
+const LEAVE_REPEAT_DELAY: Duration = Duration::from_millis(20);
 
 /// The timeout for notifying one member over TCP that this agent is leaving.
-const WITNESS_DEADLINE: Duration = Duration::from_millis(500);
+const LEAVE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A cloneable handle to this agent's gossip. Gossip stops when `stop` is called or the last handle
 /// is dropped.
@@ -105,7 +105,7 @@ impl Gossip {
             .take_if(|_| options.disable_coordinates);
         machine.with_table(Instant::now(), |it| it.claims.remember_homes(&config.homes));
         if config.is_reserved {
-            machine.admission.reserve();
+            machine.admission.start_deferring();
         }
         let state = (machine, options.keyring);
         Ok(Self::spawn(state, config.tuning, config.host, sockets))
@@ -199,16 +199,16 @@ impl Gossip {
     /// # Cancel safety
     /// If cancelled midway, other members see this agent as leaving, and as left once it stops.
     pub async fn leave(&self) {
-        let Notice { witness, wait } = self.driver.step(Machine::begin_leave);
+        let LeavePlan { witness, wait } = self.driver.step(Machine::begin_leave);
         let until = Instant::now() + wait;
         if let Some(witness) = witness {
-            let told = exchange(&self.driver, witness, None, WITNESS_DEADLINE).await;
+            let told = exchange(&self.driver, witness, None, LEAVE_NOTIFY_TIMEOUT).await;
             debug!(addr = %witness, is_told = told.is_ok(), "notified a member of the leave");
         }
         sleep_until(until).await;
         self.driver.step(Machine::finish_leave);
         if witness.is_some() {
-            sleep(LAST_ROUND).await;
+            sleep(LEAVE_REPEAT_DELAY).await;
             self.driver.step(Machine::finish_leave);
         }
     }

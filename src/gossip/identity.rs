@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Announcement, NodeId};
 
-/// Identifies one period of uninterrupted membership. A new epoch begins at each restart, and when
-/// a process rejoins after being declared down. Later epochs compare as greater.
+/// Identifies one period of uninterrupted membership. A new period begins at each restart, and when
+/// a process rejoins after being declared down. Later periods compare as greater.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -62,7 +62,7 @@ impl foca::Identity for Identity {
         self.node_id
     }
 
-    /// The identity with the later epoch wins. Equal epochs at two addresses result from a copied
+    /// The identity with the later `life` wins. Equal values at two addresses result from a copied
     /// data directory; the address breaks the tie, so that all members agree.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, self.addr) > (adversary.life, adversary.addr)

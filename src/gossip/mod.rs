@@ -9,7 +9,7 @@
 //! | `driver` | sockets and tasks on port 8301 |
 //! | `machine` | connects the parts below in atomic steps, without I/O |
 //! | `admission` | merges, defers or refuses what other agents send |
-//! | `detector` | finds failed members (SWIM, with foca), broadcasts news, and measures network coordinates |
+//! | `detector` | detects failures (SWIM, with foca), sends broadcasts, measures coordinates |
 //! | `keyring` | chooses between configured and stored keys |
 //! | `table` | the member list and its rules |
 //! | `wire` | bytes and encryption |

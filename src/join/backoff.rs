@@ -10,23 +10,23 @@ use super::{Policy, Retry, Window};
 
 /// Maximum backoff after the first attempt. It is short because servers that are started together
 /// come up within a fraction of a second.
-const FIRST: Duration = Duration::from_millis(250);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Maximum delay after a successful lookup while waiting for other servers to bootstrap with. A
 /// cluster should have a leader within 5 s of its last server being listed, and the bootstrap
 /// itself needs part of that time.
-const SOON: Duration = Duration::from_secs(3);
+const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Maximum number of fast retries per source. They last about five minutes, longer than a cluster's
 /// machines take to start. After that, the normal backoff limits the API calls.
-pub(super) const SOON_COUNT: u32 = 200;
+pub(super) const FAST_RETRIES_MAX: u32 = 200;
 
 /// The delay range for a fast retry, which follows a successful lookup while this server waits for
 /// others to bootstrap with.
-pub(super) fn soon(policy: &Policy, attempt: u32) -> Window {
+pub(super) fn fast_retry(policy: &Policy, attempt: u32) -> Window {
     let window = after_attempt(policy, attempt, Retry::Soon);
     Window {
-        to: window.to.min(SOON),
+        to: window.to.min(FAST_RETRY_DELAY),
         ..window
     }
 }
@@ -35,7 +35,7 @@ pub(super) fn soon(policy: &Policy, attempt: u32) -> Window {
 pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let doublings = attempt.saturating_sub(1);
     let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);
-    let cap = FIRST.saturating_mul(factor).min(policy.interval);
+    let cap = INITIAL_BACKOFF.saturating_mul(factor).min(policy.interval);
     let from = match retry {
         // The caller handles `Never`, so its value here does not matter.
         Retry::Never | Retry::Backoff | Retry::Soon => Duration::ZERO,
@@ -61,7 +61,7 @@ pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
 
 /// How many attempts are made before the backoff cap reaches `interval`.
 pub(super) fn quick_attempts(interval: Duration) -> u32 {
-    let caps = std::iter::successors(Some(FIRST), |cap| cap.checked_mul(2));
+    let caps = std::iter::successors(Some(INITIAL_BACKOFF), |cap| cap.checked_mul(2));
     let quick = caps.take_while(|cap| *cap < interval).count();
     u32::try_from(quick).unwrap_or(u32::MAX)
 }

@@ -8,7 +8,7 @@ use super::backoff;
 /// Maximum backoff for a server that already belongs to a cluster. If all server addresses change,
 /// the cluster then has a leader again within 15 s of a source listing the new addresses. A few
 /// servers polling at this rate are a small load for any API.
-const MEMBER: Duration = Duration::from_secs(10);
+const MEMBER_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// How often and for how long the engine retries.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -63,8 +63,11 @@ impl Policy {
     /// because all servers may have moved and have no leader until they find each other. The
     /// attempt limit grows in proportion, so it does not give up sooner.
     pub fn of_member(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
-        let shortened = interval.min(MEMBER);
-        let times = interval.as_millis().div_ceil(MEMBER.as_millis()).max(1);
+        let shortened = interval.min(MEMBER_BACKOFF_MAX);
+        let times = interval
+            .as_millis()
+            .div_ceil(MEMBER_BACKOFF_MAX.as_millis())
+            .max(1);
         let times = u32::try_from(times).map_or(NonZeroU32::MAX, |times| {
             NonZeroU32::new(times).unwrap_or(NonZeroU32::MIN)
         });

@@ -98,16 +98,16 @@ pub struct Source {
     pub(super) last_failure: Option<Reason>,
     pub(super) listing: Listing,
     /// How many fast retries remain while waiting for servers to bootstrap with.
-    soon_left: u32,
+    fast_retries_left: u32,
     /// The number of the last attempt in this round that was followed by a fast retry, or 0.
-    soon_after: u32,
+    last_fast_retry: u32,
     /// How many refreshes to skip because the last result is still valid.
     fresh: u32,
     token: Token,
 }
 
 impl Source {
-    pub(super) const fn new(id: SourceId, manner: Manner, soon_left: u32) -> Self {
+    pub(super) const fn new(id: SourceId, manner: Manner, fast_retries_left: u32) -> Self {
         Self {
             id,
             kind: manner.kind,
@@ -115,8 +115,8 @@ impl Source {
             activity: Activity::Idle,
             last_failure: None,
             listing: Listing::new(),
-            soon_left,
-            soon_after: 0,
+            fast_retries_left,
+            last_fast_retry: 0,
             fresh: 0,
             token: Token {
                 source: Some(id),
@@ -158,7 +158,7 @@ impl Source {
         self.token = self.token.next();
         let token = self.token;
         if attempt == 1 {
-            self.soon_after = 0;
+            self.last_fast_retry = 0;
         }
         self.activity = Activity::Resolving { attempt, token };
         Action::Resolve {
@@ -168,23 +168,23 @@ impl Source {
     }
 
     /// Uses up one fast retry after `attempt`. Returns `false` if none are left.
-    pub(super) const fn take_soon(&mut self, attempt: u32) -> bool {
-        let has_one = self.soon_left > 0;
+    pub(super) const fn take_fast_retry(&mut self, attempt: u32) -> bool {
+        let has_one = self.fast_retries_left > 0;
         if has_one {
-            self.soon_left = self.soon_left.saturating_sub(1);
-            self.soon_after = attempt;
+            self.fast_retries_left = self.fast_retries_left.saturating_sub(1);
+            self.last_fast_retry = attempt;
         }
         has_one
     }
 
     /// Disables fast retries. Called once a leader is known.
-    pub(super) const fn end_soon(&mut self) {
-        self.soon_left = 0;
+    pub(super) const fn stop_fast_retries(&mut self) {
+        self.fast_retries_left = 0;
     }
 
     /// The number of attempts since the last fast retry, which determines the exponential backoff.
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
-        attempt.saturating_sub(self.soon_after)
+        attempt.saturating_sub(self.last_fast_retry)
     }
 
     /// Records how many refreshes the source's latest result stays valid for.
@@ -200,7 +200,7 @@ impl Source {
     }
 
     /// Whether the source's first attempt of this round is still running.
-    pub(super) const fn is_unheard(&self) -> bool {
+    pub(super) const fn is_on_first_attempt(&self) -> bool {
         matches!(
             self.activity,
             Activity::Resolving { attempt: 1, .. } | Activity::Joining { attempt: 1, .. }

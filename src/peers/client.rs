@@ -9,7 +9,7 @@ use crate::why::Told;
 
 /// Response times are compared in steps of this size, so that similar servers rank equally. The
 /// jitter of an idle datacenter network and a busy server is smaller than one step.
-const NEAR: Duration = Duration::from_millis(2);
+const LATENCY_STEP: Duration = Duration::from_millis(2);
 
 impl Table {
     /// Returns a [`Question::Reason`] probe for each live server, in the client's order of
@@ -35,7 +35,7 @@ impl Table {
                 .filter(|_| history.failure.is_none());
             let is_led =
                 said.is_some_and(|said| matches!(said.reason, Reason::Ready | Reason::Formed));
-            let distance = history.took.as_millis() / NEAR.as_millis();
+            let distance = history.took.as_millis() / LATENCY_STEP.as_millis();
             (!is_led, said.is_none(), distance, random())
         });
     }

@@ -95,7 +95,7 @@ pub struct Table {
     /// leader that gossip does not.
     leader_silent_since: Option<Duration>,
     /// When the last raft message arrived, whether it was accepted or not.
-    raft_called_at: Duration,
+    raft_message_at: Duration,
     /// Consecutive probe rounds in which this server was the leader and received no request from
     /// another server.
     unprobed_rounds: u32,
@@ -128,7 +128,7 @@ struct History {
     leaders: [Option<Leader>; 2],
     /// When the server last sent a bootstrap message or, if it has sent none, when this agent began
     /// to expect one. `None` if no message is expected.
-    called_at: Option<Duration>,
+    bootstrap_message_at: Option<Duration>,
 }
 
 impl Row {
@@ -163,7 +163,7 @@ impl Table {
             .retain(|row| servers.iter().any(|(_, role)| role.raft_id == row.id));
         for (member, role) in servers {
             let is_alive = member.status == MemberStatus::Alive;
-            // A server that was given a new node id is listed twice until gossip forgets the old one.
+            // A server with a new node id is listed twice until gossip forgets the old id.
             let is_outdated = |row: &Row| {
                 row.member.says.node_id != member.says.node_id
                     && !is_alive
@@ -186,7 +186,8 @@ impl Table {
                 && member.says.cluster.is_none()
                 && role.expect.is_some()
                 && !role.bootstrap;
-            history.called_at = should_call.then(|| history.called_at.unwrap_or(now));
+            history.bootstrap_message_at =
+                should_call.then(|| history.bootstrap_message_at.unwrap_or(now));
             let row = Row {
                 id: role.raft_id,
                 addr: role.rpc_addr,

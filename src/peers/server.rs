@@ -117,14 +117,14 @@ impl Table {
 
     /// Records that a raft message has arrived.
     pub const fn note_raft_message(&mut self, now: Duration) {
-        self.raft_called_at = now;
+        self.raft_message_at = now;
     }
 
     /// Records that a bootstrap message has arrived.
     pub fn note_bootstrap_message(&mut self, from: NodeId, now: Duration) {
         let mut rows = self.rows.iter_mut();
         if let Some(row) = rows.find(|row| row.member.says.node_id == from) {
-            row.history.called_at = row.history.called_at.map(|_| now);
+            row.history.bootstrap_message_at = row.history.bootstrap_message_at.map(|_| now);
         }
     }
 
@@ -134,7 +134,7 @@ impl Table {
         let is_late = |at: Duration| now >= at + UNCALLED_AFTER;
         let late = self
             .alive()
-            .filter(|row| row.history.called_at.is_some_and(is_late));
+            .filter(|row| row.history.bootstrap_message_at.is_some_and(is_late));
         late.map(|row| row.member.says.name.to_string()).collect()
     }
 
@@ -150,7 +150,7 @@ impl Table {
     /// leader must be reported in two consecutive rounds, because a leader that has only just added
     /// this server may not have connected yet.
     pub fn unheard_leaders(&self, now: Duration) -> BTreeSet<Leader> {
-        if self.position != Position::Leaderless || now < self.raft_called_at + UNCALLED_AFTER {
+        if self.position != Position::Leaderless || now < self.raft_message_at + UNCALLED_AFTER {
             return BTreeSet::new();
         }
         let named = self.alive().map(|row| &row.history.leaders);

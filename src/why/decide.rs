@@ -11,7 +11,7 @@ use crate::types::Reason;
 type Rule = fn(&Facts) -> Option<Said>;
 
 /// Reasons why a join source found no agent, the most actionable first.
-const BY_WEIGHT: [Reason; 10] = [
+const BY_PRIORITY: [Reason; 10] = [
     Reason::Misconfigured,
     Reason::Credentials,
     Reason::Throttled,
@@ -29,21 +29,21 @@ const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPee
 
 /// How long to wait for a source's first attempt before reporting other sources' failures. Most
 /// sources answer sooner, and the right reason must appear within 10 s.
-const FIRST_WORD: Duration = Duration::from_secs(2);
+const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Returns the reason that best explains why the agent is or is not ready.
 pub fn decide(facts: &Facts) -> Said {
     let rules: [Rule; 14] = [
-        ending,
+        removed_or_leaving,
         leader_unreached,
         ready,
         refused,
-        torn,
+        ambiguous_cluster,
         in_cluster,
-        sealed_off,
+        tls_mismatch,
         cut_off,
         bound,
-        turned_away,
+        join_refused,
         alone,
         unreached,
         founding,
@@ -58,18 +58,18 @@ pub fn decide(facts: &Facts) -> Said {
         // Mention the refused agent only on servers. A client relays a server's message, which
         // already includes the note.
         Some(stranger) if facts.is_server && WAITS.contains(&said.reason) => {
-            words::besides(said, &stranger.line)
+            words::with_note(said, &stranger.line)
         }
         _ => said,
     }
 }
 
-fn founding_says(facts: &Facts, reasons: &[Reason]) -> Option<Said> {
+fn bootstrap_reason(facts: &Facts, reasons: &[Reason]) -> Option<Said> {
     let said = facts.founding.as_ref()?;
     reasons.contains(&said.reason).then(|| said.clone())
 }
 
-fn ending(facts: &Facts) -> Option<Said> {
+fn removed_or_leaving(facts: &Facts) -> Option<Said> {
     // A removed server also stops, so report the removal rather than the leave.
     let leaving = || facts.leaving.as_deref().map(words::leaving);
     facts.removed.clone().or_else(leaving)
@@ -84,13 +84,13 @@ fn ready(facts: &Facts) -> Option<Said> {
     let is_led = if facts.is_server {
         facts.is_led
     } else {
-        has_led_server(facts)
+        has_server_with_leader(facts)
     };
     (facts.cluster.is_some() && is_led && facts.is_current).then(|| words::ready(facts))
 }
 
 /// Whether a server that answered this client knows a leader.
-fn has_led_server(facts: &Facts) -> bool {
+fn has_server_with_leader(facts: &Facts) -> bool {
     let told = facts.told.as_ref().and_then(|told| told.as_ref().ok());
     let is_there = !facts.servers.is_empty();
     told.filter(|_| is_there)
@@ -101,7 +101,7 @@ fn refused(facts: &Facts) -> Option<Said> {
     facts.refusal.clone().filter(|_| facts.is_alone)
 }
 
-fn torn(facts: &Facts) -> Option<Said> {
+fn ambiguous_cluster(facts: &Facts) -> Option<Said> {
     facts.ambiguity.clone().filter(|_| facts.cluster.is_none())
 }
 
@@ -113,29 +113,29 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     if let Some(called) = &facts.tls_called {
         return Some(called.clone());
     }
-    let mut turned_away = refused_by_source(facts);
-    let other_key = turned_away.find(|word| word.reason == Reason::KeyMismatch);
+    let mut join_refused = refused_by_source(facts);
+    let other_key = join_refused.find(|refusal| refusal.reason == Reason::KeyMismatch);
     // If a majority of voters is running but uses another gossip key, report the key mismatch.
     // Reporting a lost quorum would wrongly advise the operator to recover without those voters.
-    if let Some(word) = other_key
+    if let Some(refusal) = other_key
         .clone()
-        .filter(|_| has_majority_another_key(facts))
+        .filter(|_| majority_has_another_key(facts))
     {
-        return Some(word);
+        return Some(refusal);
     }
     if let Some(cut_off) = cut_off(facts) {
         return Some(cut_off);
     }
-    let known = founding_says(facts, &[Reason::QuorumLost, Reason::Joining]);
+    let known = bootstrap_reason(facts, &[Reason::QuorumLost, Reason::Joining]);
     let known = known.unwrap_or_else(|| words::leaderless(cluster, &facts.voters));
     Some(match other_key {
-        Some(word) => words::besides(known, &word.line),
+        Some(refusal) => words::with_note(known, &refusal.line),
         None => known,
     })
 }
 
 /// Whether agents with another gossip key answer at the addresses of a majority of the voters.
-fn has_majority_another_key(facts: &Facts) -> bool {
+fn majority_has_another_key(facts: &Facts) -> bool {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     let refused = refused.filter(|refused| refused.reason == Reason::KeyMismatch);
     let hosts: Vec<IpAddr> = refused
@@ -155,9 +155,9 @@ fn cut_off(facts: &Facts) -> Option<Said> {
 
 /// Reports a TLS mismatch. A rejected incoming connection counts only if this agent is waiting for
 /// other servers, because the remote peer may be one of them.
-fn sealed_off(facts: &Facts) -> Option<Said> {
+fn tls_mismatch(facts: &Facts) -> Option<Said> {
     let waits = || {
-        founding_says(
+        bootstrap_reason(
             facts,
             &[
                 Reason::Joining,
@@ -172,7 +172,7 @@ fn sealed_off(facts: &Facts) -> Option<Said> {
 }
 
 fn bound(facts: &Facts) -> Option<Said> {
-    founding_says(
+    bootstrap_reason(
         facts,
         &[
             Reason::FoundingBlocked,
@@ -195,16 +195,16 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
     })
 }
 
-fn turned_away(facts: &Facts) -> Option<Said> {
+fn join_refused(facts: &Facts) -> Option<Said> {
     // A client that knows a server reports that server's reason, which is more informative than a
     // refusal from one address.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
-    let waits = founding_says(facts, &WAITS);
+    let waits = bootstrap_reason(facts, &WAITS);
     if let Some(first) = refused_by_source(facts).next() {
         return Some(match waits {
-            Some(waits) => words::besides(first, &waits.line),
+            Some(waits) => words::with_note(first, &waits.line),
             None => first,
         });
     }
@@ -219,12 +219,12 @@ fn turned_away(facts: &Facts) -> Option<Said> {
     let stranger = facts
         .strangers
         .first()
-        .filter(|_| are_those_missing(facts))?;
-    Some(words::besides(stranger.clone(), &waits.line))
+        .filter(|_| refused_would_suffice(facts))?;
+    Some(words::with_note(stranger.clone(), &waits.line))
 }
 
 /// Whether the agents that we refused would be enough to reach `bootstrap_expect`.
-fn are_those_missing(facts: &Facts) -> bool {
+fn refused_would_suffice(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }
 
@@ -235,16 +235,16 @@ fn alone(facts: &Facts) -> Option<Said> {
     }
     // If the bootstrap has a reason, prefer it to `PeersUnreachable` and `NoSources`: it already
     // lists the unreachable addresses and counts the missing servers.
-    let has_own_word = facts
+    let has_bootstrap_reason = facts
         .founding
         .as_ref()
         .is_some_and(|said| said.reason != Reason::FoundNotAsked);
-    let may_say = |reason: Reason| {
+    let may_report = |reason: Reason| {
         let is_in_founding = matches!(reason, Reason::PeersUnreachable | Reason::NoSources);
-        !(has_own_word && is_in_founding)
+        !(has_bootstrap_reason && is_in_founding)
     };
     if facts.sources.is_empty() {
-        return may_say(Reason::NoSources).then(|| Said::plain(Reason::NoSources));
+        return may_report(Reason::NoSources).then(|| Said::plain(Reason::NoSources));
     }
     let with = |reason: Reason| -> Vec<&Source> {
         let all = facts.sources.iter();
@@ -253,12 +253,16 @@ fn alone(facts: &Facts) -> Option<Said> {
     };
     let all = facts.sources.iter();
     let asked: Vec<&Source> = all.filter(|source| is_first_attempt(source)).collect();
-    let is_soon = |source: &&Source| source.busy_for.is_none_or(|busy| busy < FIRST_WORD);
-    let mut by_weight = BY_WEIGHT.into_iter();
-    let worst = by_weight.find(|reason| !with(*reason).is_empty());
+    let is_soon = |source: &&Source| {
+        source
+            .busy_for
+            .is_none_or(|busy| busy < FIRST_ATTEMPT_GRACE)
+    };
+    let mut by_priority = BY_PRIORITY.into_iter();
+    let worst = by_priority.find(|reason| !with(*reason).is_empty());
     let worst = worst.filter(|_| !asked.iter().any(is_soon));
     let said = match worst {
-        Some(worst) => may_say(worst).then(|| words::of_sources(worst, &with(worst)))?,
+        Some(worst) => may_report(worst).then(|| words::of_sources(worst, &with(worst)))?,
         None if asked.is_empty() => return None,
         None => words::of_sources(Reason::Looking, &asked),
     };
@@ -273,12 +277,12 @@ fn is_first_attempt(source: &Source) -> bool {
 /// Whether the bootstrap is waiting only for results from join sources.
 fn waits_for_sources_only(facts: &Facts) -> bool {
     let is_source = |name: &String| facts.sources.iter().any(|source| source.name == *name);
-    founding_says(facts, &[Reason::WaitingUnknownPeers])
+    bootstrap_reason(facts, &[Reason::WaitingUnknownPeers])
         .is_some_and(|said| !said.missing.is_empty() && said.missing.iter().all(is_source))
 }
 
 fn unreached(facts: &Facts) -> Option<Said> {
-    founding_says(
+    bootstrap_reason(
         facts,
         &[Reason::WaitingForProposer, Reason::WaitingForServers],
     )?;
@@ -298,9 +302,9 @@ fn client(facts: &Facts) -> Option<Said> {
         Err(error) => return Some(words::servers_silent(&facts.servers, error)),
     };
     match facts.cluster {
-        Some(cluster) if has_led_server(facts) => Some(words::formed(cluster)),
+        Some(cluster) if has_server_with_leader(facts) => Some(words::formed(cluster)),
         // A leader exists, but this client has not adopted the cluster id yet.
-        None if has_led_server(facts) => Some(Said::plain(Reason::Joining)),
+        None if has_server_with_leader(facts) => Some(Said::plain(Reason::Joining)),
         _ => Some(words::told(told)),
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
 }
 
 /// Appends a secondary note to the message, leaving the reason code unchanged.
-pub(super) fn besides(mut said: Said, note: &str) -> Said {
+pub(super) fn with_note(mut said: Said, note: &str) -> Said {
     said.line = format!("{}; besides, {note}", said.line);
     said
 }

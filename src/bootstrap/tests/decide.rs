@@ -141,8 +141,8 @@ fn a_server_without_a_number_is_a_witness_where_enough_others_have_one() {
 #[test]
 fn servers_without_a_number_are_taken_along_by_the_one_that_has_it() {
     let mut view = view(3, &[1, 2, 4]);
-    for untold in [1, 2, 4] {
-        view.peer_mut(untold).expectation = Expectation::Nothing;
+    for without_setting in [1, 2, 4] {
+        view.peer_mut(without_setting).expectation = Expectation::Nothing;
     }
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[1, 2, 4]));
     view.peer_mut(4).expectation = Expectation::Servers(3);

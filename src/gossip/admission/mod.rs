@@ -39,7 +39,7 @@ pub(crate) struct Admission {
 impl Admission {
     /// Starts deferring member lists and announcements that carry a cluster id, until
     /// [`Self::open`].
-    pub(crate) fn reserve(&mut self) {
+    pub(crate) fn start_deferring(&mut self) {
         self.deferred.get_or_insert_default();
     }
 

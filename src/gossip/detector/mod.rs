@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use self::coordinates::Coordinates;
 use self::health::{Health, LATE};
 use self::ring::RingProbe;
-use self::suspicion::{PING_EVERY, Suspicion};
+use self::suspicion::{PING_INTERVAL, Suspicion};
 use self::swim::Swim;
 use self::timers::{Due, Timers};
 use super::call::Call;
@@ -93,7 +93,9 @@ impl Detector {
             self.health.note_delay(delay);
             has_probed |= matches!(due, Due::Timer(Timer::ProbeRandomMember(_)));
             match due {
-                Due::Suspicion(suspect) => calls.extend(self.pursue(now, delay, suspect)),
+                Due::Suspicion(suspect) => {
+                    calls.extend(self.advance_suspicion(now, delay, suspect));
+                }
                 Due::Timer(timer) => self.swim.run_timer(timer),
             }
         }
@@ -145,7 +147,7 @@ impl Detector {
         is_list_changed: bool,
     ) -> Vec<(SocketAddr, Vec<u8>)> {
         if is_list_changed {
-            self.swim.pace.hurry();
+            self.swim.pace.start_quick_rounds();
         }
         self.swim.gossip_if_due(now);
         for (after, timer) in std::mem::take(&mut self.swim.output.timers) {
@@ -193,13 +195,18 @@ impl Detector {
             let suspicion = Suspicion::new(now, suspect, self.suspicion_timeout());
             self.suspicions.insert(identity.node_id, suspicion);
             self.timers.set(now, Due::Suspicion(identity));
-            self.swim.pace.hurry();
+            self.swim.pace.start_quick_rounds();
         }
     }
 
     /// Handles a suspicion's timer. Closes the suspicion if it was refuted or confirmed. Otherwise
     /// pings the suspect again, and returns a TCP check to run if one is due.
-    fn pursue(&mut self, now: Instant, delay: Duration, suspect: Identity) -> Option<Call> {
+    fn advance_suspicion(
+        &mut self,
+        now: Instant,
+        delay: Duration,
+        suspect: Identity,
+    ) -> Option<Call> {
         let (current, timeout) = (self.swim.member(suspect.node_id), self.suspicion_timeout());
         let open = self.suspicions.get_mut(&suspect.node_id);
         let suspicion = open.filter(|it| *it.member.id() == suspect)?;
@@ -216,7 +223,8 @@ impl Detector {
         }
         let is_due = suspicion.take_check(now, &self.tuning);
         self.swim.ping(suspect, current.as_ref());
-        self.timers.set(now + PING_EVERY, Due::Suspicion(suspect));
+        self.timers
+            .set(now + PING_INTERVAL, Due::Suspicion(suspect));
         is_due.then_some(Call::CheckSuspect(suspect))
     }
 

@@ -35,7 +35,7 @@ impl Pace {
     }
 
     /// Starts the quick rounds.
-    pub(super) const fn hurry(&mut self) {
+    pub(super) const fn start_quick_rounds(&mut self) {
         self.quick_left = QUICK_ROUNDS;
     }
 
@@ -73,7 +73,7 @@ mod tests {
     fn news_goes_out_at_once_then_quickly_then_slowly() {
         let start = Instant::now();
         let mut pace = Pace::new(start);
-        pace.hurry();
+        pace.start_quick_rounds();
         let rounds: Vec<u64> = (0..700)
             .filter(|ms| {
                 let due = pace.take_round(start + Duration::from_millis(*ms));
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn nothing_is_planned_when_there_is_nothing_to_say() {
         let mut pace = Pace::new(Instant::now());
-        pace.hurry();
+        pace.start_quick_rounds();
         pace.plan(false);
         assert_eq!(pace.next(), None);
     }

@@ -17,11 +17,11 @@ use crate::gossip::identity::Identity;
 
 /// The interval between pings to a suspect, which gives ten pings in 2 s. At 25% packet loss, the
 /// chance that all ten round trips fail is 1 in 4,000.
-pub(super) const PING_EVERY: Duration = Duration::from_millis(200);
+pub(super) const PING_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long after a refused TCP connection the suspect is declared failed. A live member whose TCP
 /// port is blocked gets two UDP pings in that time, and can refute the suspicion.
-const REFUSED_FOR: Duration = Duration::from_millis(400);
+const REFUSED_GRACE: Duration = Duration::from_millis(400);
 
 /// The result of checking a suspect over TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl Suspicion {
     /// Records a check that the suspect did not answer. Returns whether the suspect has failed.
     pub(super) fn check_failed(&mut self, now: Instant, check: Check, tuning: &Tuning) -> bool {
         if check == Check::Gone {
-            (self.is_refused, self.deadline, self.last_check) = (true, now + REFUSED_FOR, now);
+            (self.is_refused, self.deadline, self.last_check) = (true, now + REFUSED_GRACE, now);
             return false;
         }
         if check == Check::Silent {

@@ -127,14 +127,14 @@ impl Swim {
     pub(crate) fn broadcast(&mut self, news: &News) {
         if let Some(bytes) = encode_news(news) {
             log(self.foca.add_broadcast(&bytes).map(drop));
-            self.pace.hurry();
+            self.pace.start_quick_rounds();
         }
     }
 
     /// Broadcasts a member's announcement and leave intent. The announcement is omitted if the
     /// member is down, because agents that have already removed the member would add it back as
     /// alive.
-    pub(crate) fn pass_on(&mut self, node_id: NodeId) {
+    pub(crate) fn broadcast_member(&mut self, node_id: NodeId) {
         let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
             return;
         };

@@ -1,4 +1,4 @@
-//! Vivaldi (Dabek et al., 2004): each measured round trip moves this agent's position like a spring,
+//! Vivaldi (Dabek et al., 2004): each round-trip time moves this agent's position like a spring,
 //! until distances predict round trips. The parameters are Serf's, so that clients of Consul's API
 //! can compute with the result.
 

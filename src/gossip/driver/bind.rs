@@ -7,7 +7,7 @@ use crate::gossip::error::GossipError;
 use crate::host::{Datagrams, Host, Listener};
 
 /// Maximum number of attempts to bind port 0. The port assigned for TCP may be in use for UDP.
-const PORTS_TRIED: u8 = 16;
+const BIND_ATTEMPTS: u8 = 16;
 
 /// A TCP listener and a UDP socket bound to the same address.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Sockets {
 /// The TCP or the UDP port cannot be opened at that address.
 pub(crate) fn bind(host: &dyn Host, addr: SocketAddr) -> Result<Sockets, GossipError> {
     let mut tried = try_bind(host, addr);
-    for _ in 1..PORTS_TRIED {
+    for _ in 1..BIND_ATTEMPTS {
         if addr.port() != 0 || tried.is_ok() {
             break;
         }

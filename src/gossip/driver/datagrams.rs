@@ -18,7 +18,7 @@ use crate::host::Datagrams;
 const BURST: u32 = 64;
 
 /// The delay before retrying after a socket read error.
-const PAUSE: Duration = Duration::from_millis(10);
+const ERROR_BACKOFF: Duration = Duration::from_millis(10);
 
 /// Receives datagrams and runs timers until `stop` is signalled.
 pub(crate) async fn run_datagrams(
@@ -47,7 +47,7 @@ pub(crate) async fn run_datagrams(
                     }
                     Err(error) => {
                         debug!(%error, "failed to receive a gossip datagram");
-                        sleep(PAUSE).await;
+                        sleep(ERROR_BACKOFF).await;
                     }
                 }
             }
@@ -55,7 +55,7 @@ pub(crate) async fn run_datagrams(
                 burst = 0;
                 driver.step(Machine::wake);
             }
-            () = driver.sooner.notified() => {}
+            () = driver.timer_changed.notified() => {}
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::types::NodeId;
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
-        machine.push_pull(now, |it| it.take_answer(addr, answer?))
+        machine.push_pull(now, |it| it.handle_response(addr, answer?))
     })
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn exchange(
 ) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, limit, |it| Some(it.list()?.to(wanted))).await;
     finish(driver, addr, |machine, now| {
-        machine.push_pull(now, |it| it.take_or_defer(addr, answer?))
+        machine.push_pull(now, |it| it.handle_or_defer(addr, answer?))
     })
 }
 
@@ -88,7 +88,7 @@ pub(super) async fn request(
     match (answer.map_err(late(Step::Read))?, written) {
         (Ok((answer, _)), _) => Ok(answer),
         (Err(error @ StreamError::Rejected(_)), _) | (Err(error), Ok(())) | (_, Err(error)) => {
-            Err(explain(addr, &encryption, error))
+            Err(to_gossip_error(addr, &encryption, error))
         }
     }
 }
@@ -141,7 +141,7 @@ pub(super) const fn malformed(what: &'static str) -> StreamError {
 }
 
 /// Converts a stream error on an outgoing connection to a [`GossipError`].
-fn explain(addr: SocketAddr, encryption: &Encryption, error: StreamError) -> GossipError {
+fn to_gossip_error(addr: SocketAddr, encryption: &Encryption, error: StreamError) -> GossipError {
     use StreamError::{Rejected, Unreadable};
     match (error, encryption.keys()) {
         (StreamError::Io { operation, source }, _) => GossipError::Stream {

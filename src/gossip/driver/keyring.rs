@@ -13,7 +13,7 @@ use tracing::info;
 use super::Driver;
 use super::exchange::request;
 use crate::gossip::keys::{KeyChange, Keys};
-use crate::gossip::wire::{KeyringAnswer, KeyringRequest, Message};
+use crate::gossip::wire::{KeyringRequest, KeyringResponse, Message};
 use crate::host::Storage;
 use crate::types::{Announcement, MemberStatus};
 
@@ -66,7 +66,7 @@ type PerMember<T> = Vec<(Arc<Announcement>, T)>;
 async fn ask_all(
     driver: &Arc<Driver>,
     requests: PerMember<KeyringRequest>,
-) -> PerMember<KeyringAnswer> {
+) -> PerMember<KeyringResponse> {
     let calls = stream::iter(requests).map(|(member, request)| async move {
         let answer = ask(driver, &member, request).await;
         (member, answer)
@@ -76,7 +76,11 @@ async fn ask_all(
     answers
 }
 
-async fn ask(driver: &Arc<Driver>, member: &Announcement, asked: KeyringRequest) -> KeyringAnswer {
+async fn ask(
+    driver: &Arc<Driver>,
+    member: &Announcement,
+    asked: KeyringRequest,
+) -> KeyringResponse {
     // Fail if this agent has no key, because the request would be sent unencrypted.
     current(driver)?;
     if member.node_id == driver.step(|machine, _| machine.own().node_id) {
@@ -96,7 +100,7 @@ async fn ask(driver: &Arc<Driver>, member: &Announcement, asked: KeyringRequest)
 }
 
 /// Carries out a request on this agent. A change is on disk before it is used or acknowledged.
-pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> KeyringAnswer {
+pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> KeyringResponse {
     let storage = driver.host.store().map_or(Storage::Nowhere, Storage::Store);
     let driver = Arc::clone(driver);
     let work = move || {

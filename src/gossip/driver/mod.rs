@@ -46,7 +46,7 @@ pub(crate) struct Driver {
     members: watch::Sender<Arc<[Member]>>,
     conflicts: watch::Sender<Arc<[SeenConflict]>>,
     calls: mpsc::Sender<Call>,
-    sooner: Notify,
+    timer_changed: Notify,
 }
 
 impl Driver {
@@ -69,7 +69,7 @@ impl Driver {
             members: watch::Sender::new(first.unwrap_or_default()),
             conflicts: watch::Sender::new(Arc::default()),
             calls,
-            sooner: Notify::new(),
+            timer_changed: Notify::new(),
         }
     }
 
@@ -79,9 +79,9 @@ impl Driver {
         let before = machine.next_wake();
         let result = step(&mut machine, Instant::now());
         let effects = machine.take_effects();
-        self.carry_out(&mut machine, effects);
+        self.apply_effects(&mut machine, effects);
         if machine.next_wake() < before {
-            self.sooner.notify_one();
+            self.timer_changed.notify_one();
         }
         result
     }
@@ -106,7 +106,7 @@ impl Driver {
         self.conflicts.subscribe()
     }
 
-    fn carry_out(&self, machine: &mut Machine, effects: Effects) {
+    fn apply_effects(&self, machine: &mut Machine, effects: Effects) {
         if let Some(members) = effects.members {
             let before = self.members.send_replace(Arc::clone(&members));
             log_forgotten(&before, &members);

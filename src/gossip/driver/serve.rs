@@ -24,7 +24,7 @@ use crate::types::Announcement;
 const HEADER_DEADLINE: Duration = Duration::from_secs(2);
 
 /// How long the rest of the exchange may take (memberlist's `TCPTimeout`).
-const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The limits for draining a connection after a key mismatch. Closing a connection with unread
 /// bytes would reset it, and the remote peer would not receive the error.
@@ -36,8 +36,8 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
     let serving = async {
         let header = timeout(HEADER_DEADLINE, read_header(&mut stream)).await;
         let header = header.map_err(|_elapsed| malformed("stream without a header"))??;
-        let _turn = slot.turn().await;
-        let answered = timeout(ANSWER_DEADLINE, answer(driver, &mut stream, addr, header)).await;
+        let _permit = slot.acquire_permit().await;
+        let answered = timeout(RESPONSE_TIMEOUT, answer(driver, &mut stream, addr, header)).await;
         answered.map_err(|elapsed| StreamError::Io {
             operation: "answering",
             source: elapsed.into(),

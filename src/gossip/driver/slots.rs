@@ -23,7 +23,7 @@ pub(super) const STREAMS_MAX: usize = SILENT_MAX + 2 * SERVED_MAX;
 /// The connections of one listener.
 #[derive(Debug)]
 pub(super) struct Slots {
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     next: AtomicU64,
     /// The connections that have not sent their header, by sequence number, so the oldest comes
     /// first.
@@ -40,7 +40,7 @@ pub(crate) struct Slot {
 impl Slots {
     pub(super) fn new() -> Self {
         Self {
-            turns: Arc::new(Semaphore::new(SERVED_MAX)),
+            permits: Arc::new(Semaphore::new(SERVED_MAX)),
             next: AtomicU64::new(0),
             silent: Mutex::default(),
         }
@@ -65,7 +65,7 @@ impl Slots {
 
     /// Stores the handle that aborts a slot's connection task, unless the slot was already
     /// released.
-    pub(super) fn taken(&self, number: u64, by: AbortHandle) {
+    pub(super) fn set_task(&self, number: u64, by: AbortHandle) {
         if let Some(place) = self.silent().get_mut(&number) {
             *place = Some(by);
         }
@@ -82,10 +82,10 @@ impl Slot {
     }
 
     /// Releases the slot and waits for a permit to serve the connection.
-    pub(super) async fn turn(self) -> Option<OwnedSemaphorePermit> {
-        let turns = Arc::clone(&self.slots.turns);
+    pub(super) async fn acquire_permit(self) -> Option<OwnedSemaphorePermit> {
+        let permits = Arc::clone(&self.slots.permits);
         drop(self);
-        turns.acquire_owned().await.ok()
+        permits.acquire_owned().await.ok()
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
                 pending::<()>().await;
                 drop(slot);
             });
-            slots.taken(number, task.abort_handle());
+            slots.set_task(number, task.abort_handle());
             tasks.push(task);
         }
         let kept = tasks.split_off(2);
@@ -128,16 +128,16 @@ mod tests {
     #[tokio::test]
     async fn a_connection_with_a_header_releases_its_slot_and_waits_for_its_turn() {
         let slots = Arc::new(Slots::new());
-        let mut turns = Vec::new();
+        let mut permits = Vec::new();
         for _ in 0..SERVED_MAX {
-            turns.push(slots.slot().turn().await.unwrap());
+            permits.push(slots.slot().acquire_permit().await.unwrap());
         }
         let slot = slots.slot();
-        slots.taken(slot.number(), tokio::spawn(pending::<()>()).abort_handle());
-        let mut next = Box::pin(slot.turn());
+        slots.set_task(slot.number(), tokio::spawn(pending::<()>()).abort_handle());
+        let mut next = Box::pin(slot.acquire_permit());
         assert!(next.as_mut().now_or_never().is_none());
         assert!(slots.silent().is_empty());
-        turns.pop();
+        permits.pop();
         assert!(next.now_or_never().is_some());
     }
 }

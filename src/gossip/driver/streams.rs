@@ -20,7 +20,7 @@ use crate::host::{Listener, Refused};
 const CALLS_AT_ONCE: usize = 8;
 
 /// The delay before retrying after `accept` fails, typically for lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(50);
+const ERROR_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Accepts connections until `stop` is signalled.
 pub(crate) async fn run_listener(
@@ -40,13 +40,13 @@ pub(crate) async fn run_listener(
                     let number = slot.number();
                     let served =
                         streams.spawn(async move { serve(&driver, stream, addr, slot).await });
-                    slots.taken(number, served);
+                    slots.set_task(number, served);
                 }
                 Err(error) => {
                     if let Some(count) = refused.tell() {
                         warn!(%error, count, "cannot accept a gossip connection");
                     }
-                    sleep(PAUSE).await;
+                    sleep(ERROR_BACKOFF).await;
                 }
             },
             Some(_) = streams.join_next() => {}

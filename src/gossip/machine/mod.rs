@@ -35,19 +35,21 @@ use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
 use super::table::{SharedTable, Table};
-use super::wire::{Dropped, Encryption, MemberList, Message, Mismatch, check_size, is_of_cluster};
+use super::wire::{
+    Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
+};
 use crate::types::{Announcement, ClusterId, Member};
 
 /// How long a leaving agent gossips its intent in a cluster of two: four quick gossip rounds.
-const NOTICE: Duration = Duration::from_millis(80);
+const LEAVE_WAIT: Duration = Duration::from_millis(80);
 
 /// The extra time, one gossip round, that a leaving agent waits for each doubling of the cluster
 /// size.
-const NOTICE_PER_DOUBLING: Duration = Duration::from_millis(20);
+const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 
 /// What the driver has to do between `begin_leave` and `finish_leave`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Notice {
+pub(crate) struct LeavePlan {
     /// A member to notify over TCP, in case all datagrams are lost.
     pub(crate) witness: Option<SocketAddr>,
     /// How long to let the leave intent spread; zero if there are no other live members.
@@ -136,7 +138,7 @@ impl Machine {
         }
         self.effects.calls.extend(pending.calls);
         for node_id in pending.spread {
-            self.detector.swim.pass_on(node_id);
+            self.detector.swim.broadcast_member(node_id);
         }
         if pending.refute {
             self.detector.swim.rejoin();
@@ -166,7 +168,7 @@ impl Machine {
                 if let Some(key) = payload.by {
                     this.report.key_used(now, from, key);
                 }
-                this.read_payload(now, from, &payload.text, is_of_cluster(datagram));
+                this.read_payload(now, from, &payload.text, has_cluster_tag(datagram));
             }
             Err(Dropped::Malformed) => this.report.counters.turned_malformed += 1,
             Err(Dropped::Key(mismatch)) => this.key_mismatch(now, from, mismatch),
@@ -185,10 +187,10 @@ impl Machine {
         }
         let changed = self.admission.apply_news(&mut self.table.lock(), news);
         for node_id in changed {
-            self.detector.swim.pass_on(node_id);
+            self.detector.swim.broadcast_member(node_id);
         }
         if let Err(error) = self.detector.receive(now, payload) {
-            self.report.unread(from, &error);
+            self.report.datagram_rejected(from, &error);
         }
     }
 
@@ -302,14 +304,14 @@ impl Machine {
     }
 
     /// Announces that this agent is leaving. Idempotent.
-    pub(crate) fn begin_leave(&mut self, now: Instant) -> Notice {
+    pub(crate) fn begin_leave(&mut self, now: Instant) -> LeavePlan {
         if self.detector.swim.phase() == Phase::Member {
             self.step(now, |this| this.detector.swim.begin_leave());
         }
         let doublings = (self.detector.swim.size() - 1).checked_ilog2();
-        Notice {
+        LeavePlan {
             witness: self.schedule.random_alive(&self.table.lock().list),
-            wait: doublings.map_or(Duration::ZERO, |n| NOTICE + NOTICE_PER_DOUBLING * n),
+            wait: doublings.map_or(Duration::ZERO, |n| LEAVE_WAIT + LEAVE_WAIT_PER_DOUBLING * n),
         }
     }
 

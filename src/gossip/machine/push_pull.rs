@@ -54,7 +54,7 @@ impl PushPull<'_> {
     }
 
     /// Handles the response to a join request.
-    pub(crate) fn take_answer(mut self, addr: SocketAddr, answer: Message) -> Outcome {
+    pub(crate) fn handle_response(mut self, addr: SocketAddr, answer: Message) -> Outcome {
         let refused = |conflict| GossipError::Refused { addr, conflict };
         match answer {
             Message::List(_) if self.phase == Phase::Left => Err(GossipError::Stopped),
@@ -64,7 +64,7 @@ impl PushPull<'_> {
                 self.merge(*list).map(|()| partner).map_err(refused)
             }
             Message::Refused(conflict) => {
-                let conflict = conflict.seen_from_the_refused();
+                let conflict = conflict.swap_sides();
                 self.admission.refused(self.now, self.table, &conflict);
                 self.report.refused(self.now, &conflict);
                 Err(refused(Box::new(conflict)))
@@ -76,13 +76,13 @@ impl PushPull<'_> {
 
     /// Handles the response to a push/pull that is not a join. The member list may be deferred
     /// while this agent waits for its join sources.
-    pub(crate) fn take_or_defer(self, addr: SocketAddr, answer: Message) -> Outcome {
+    pub(crate) fn handle_or_defer(self, addr: SocketAddr, answer: Message) -> Outcome {
         let Message::List(list) = answer else {
-            return self.take_answer(addr, answer);
+            return self.handle_response(addr, answer);
         };
         let partner = Partner::Other(list.from.says.node_id);
         match self.admission.defer(&self.table.list, *list) {
-            Some(list) => self.take_answer(addr, Message::List(Box::new(list))),
+            Some(list) => self.handle_response(addr, Message::List(Box::new(list))),
             None => Ok(partner),
         }
     }

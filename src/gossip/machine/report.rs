@@ -115,7 +115,7 @@ impl Report {
     }
 
     /// Counts a datagram that the failure detector did not accept.
-    pub(super) fn unread(&mut self, addr: SocketAddr, error: &foca::Error) {
+    pub(super) fn datagram_rejected(&mut self, addr: SocketAddr, error: &foca::Error) {
         if let foca::Error::Decode(inner) = error
             && let Some(CodecError::UnknownSender) = inner.downcast_ref()
         {

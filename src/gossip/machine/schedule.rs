@@ -27,9 +27,9 @@ const SLOW_TICKS: u64 = 10;
 const PUSH_PULL_SCALE: usize = 32;
 
 /// Minimum interval between push/pulls with the same unknown or conflicting agent ([`FollowUps`]).
-const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(5);
+const FOLLOW_UP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Maximum number of push/pulls with unknown or conflicting agents per `FOLLOW_UP_PAUSE`.
+/// Maximum number of push/pulls with unknown or conflicting agents per `FOLLOW_UP_INTERVAL`.
 const FOLLOW_UPS_MAX: usize = 16;
 
 /// When periodic work is due.
@@ -96,7 +96,7 @@ impl Schedule {
     /// recently.
     pub(super) fn follow_up(&mut self, now: Instant, wanted: &FollowUps) -> Vec<Call> {
         let recent = &mut self.followed_up;
-        recent.retain(|(_, at)| now.saturating_duration_since(*at) < FOLLOW_UP_PAUSE);
+        recent.retain(|(_, at)| now.saturating_duration_since(*at) < FOLLOW_UP_INTERVAL);
         let any = wanted.unknown.into_iter().chain(wanted.conflicting);
         let named = wanted
             .same_name

@@ -21,7 +21,7 @@ use crate::types::{Announcement, ClusterId, NodeId};
 /// How long a held announcement is kept unless it is received again. Longer than it takes to detect
 /// a hung member (`Tuning::hung`), but short enough that a duplicate process that has stopped is
 /// not admitted later.
-const CLAIM_KEPT: Duration = Duration::from_secs(10);
+const CLAIM_TTL: Duration = Duration::from_secs(10);
 
 /// How long to wait for the probe of a member's previous address. Three times the probe's own
 /// timeout, because the probe may be queued.
@@ -81,7 +81,7 @@ impl Claims {
     /// Removes the held announcement for a node id, and returns it unless it has expired.
     pub(super) fn take(&mut self, now: Instant, node_id: NodeId) -> Option<Record> {
         let (claim, arrived) = self.waiting.remove(&node_id)?;
-        (now.saturating_duration_since(arrived) <= CLAIM_KEPT).then_some(claim)
+        (now.saturating_duration_since(arrived) <= CLAIM_TTL).then_some(claim)
     }
 
     /// The cluster ids in the held announcements.

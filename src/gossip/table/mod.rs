@@ -131,7 +131,7 @@ impl Table {
         says: Announcement,
         renewal: u32,
     ) -> Result<Update, Box<Conflict>> {
-        self.place(Record::alive(says, renewal))
+        self.upsert(Record::alive(says, renewal))
     }
 
     /// Applies a record from a push/pull. On a conflict, the member list is unchanged.
@@ -142,7 +142,7 @@ impl Table {
         if enters_down && Entry::of_down(&record, self.now).is_expired(self.now, self.failed_kept) {
             return Ok(Update::Old);
         }
-        let update = self.place(record)?;
+        let update = self.upsert(record)?;
         if enters_down {
             self.list
                 .update(identity.node_id, |entry| entry.backdate(down_for_s));
@@ -176,7 +176,7 @@ impl Table {
     }
 
     /// Stores an announcement if it is newer than the known one and it passes the admission rules.
-    fn place(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
+    fn upsert(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (says, own) = (&record.says, self.list.own());
         let is_up = record.state != State::Down;
         if says.node_id == own.node_id {
@@ -300,7 +300,11 @@ impl Table {
     }
 
     fn grant_claim(&mut self, node_id: NodeId) {
-        match self.claims.take(self.now, node_id).map(|it| self.place(it)) {
+        match self
+            .claims
+            .take(self.now, node_id)
+            .map(|it| self.upsert(it))
+        {
             Some(Ok(Update::New)) => self.pending.spread.push(node_id),
             Some(Err(conflict)) => self.pending.conflicts.push(*conflict),
             Some(Ok(Update::Old)) | None => {}

@@ -132,7 +132,7 @@ impl Encryption {
 }
 
 /// Whether the datagram's header has a non-zero cluster tag.
-pub(crate) fn is_of_cluster(datagram: &[u8]) -> bool {
+pub(crate) fn has_cluster_tag(datagram: &[u8]) -> bool {
     let said = datagram
         .split_at_checked(HEADER_BYTES)
         .and_then(|(header, _rest)| header.split_first_chunk::<4>());

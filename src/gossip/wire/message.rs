@@ -34,7 +34,7 @@ pub(crate) type KeyringVersion = (u64, u64);
 pub(crate) type KeyringRequest = Option<(KeyChange, KeyringVersion)>;
 
 /// The keyring after a request, or why the request failed.
-pub(crate) type KeyringAnswer = Result<(Keys, KeyringVersion), String>;
+pub(crate) type KeyringResponse = Result<(Keys, KeyringVersion), String>;
 
 /// An agent's complete member list, as sent in a push/pull.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,7 +77,7 @@ pub(crate) enum Message {
     /// A keyring operation for this member. Since version 0.2.
     Keyring(NodeId, KeyringRequest),
     /// The response to `Keyring`.
-    Keys(KeyringAnswer),
+    Keys(KeyringResponse),
 }
 
 impl Message {

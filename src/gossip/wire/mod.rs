@@ -12,9 +12,9 @@ mod record;
 mod stream;
 
 pub(crate) use datagram::{
-    DATAGRAM_BYTES_MAX, Dropped, Encryption, PAYLOAD_BYTES_MAX, is_of_cluster,
+    DATAGRAM_BYTES_MAX, Dropped, Encryption, PAYLOAD_BYTES_MAX, has_cluster_tag,
 };
-pub(crate) use message::{KeyringAnswer, KeyringRequest, MemberList, Message};
+pub(crate) use message::{KeyringRequest, KeyringResponse, MemberList, Message};
 pub(crate) use position::Position;
 pub(crate) use record::{
     Intent, IntentKind, News, Record, check_size, encode_news, is_reachable, parse_news,

@@ -138,7 +138,7 @@ pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
     let (news, rest): (News, _) =
         postcard::take_from_bytes(bytes).map_err(|_postcard| malformed)?;
     let sound = match &news {
-        News::Says { says, .. } => is_sound(says),
+        News::Says { says, .. } => is_valid(says),
         News::Intent(_) => true,
     };
     if rest.is_empty() && sound {
@@ -161,7 +161,7 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
     let (record, rest): (Record, _) =
         postcard::take_from_bytes(bytes).map_err(|_postcard| malformed)?;
     *bytes = rest;
-    if is_sound(&record.says) && record_bytes(&record.says) <= RECORD_BYTES_MAX {
+    if is_valid(&record.says) && record_bytes(&record.says) <= RECORD_BYTES_MAX {
         Ok(record)
     } else {
         Err(malformed)
@@ -170,7 +170,7 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
 
 /// Validates a received announcement. An address like `0.0.0.0` would make agents connect to
 /// themselves. The version string appears in tables and logs, so it must be short and printable.
-fn is_sound(says: &Announcement) -> bool {
+fn is_valid(says: &Announcement) -> bool {
     let build = says.build.as_bytes();
     let is_version = build.len() <= BUILD_BYTES_MAX && build.iter().all(u8::is_ascii_graphic);
     is_reachable(says.gossip_addr) && is_version

@@ -38,7 +38,7 @@ impl Engine {
     }
 
     fn on_found(&mut self, id: SourceId, attempt: u32, found: Found, actions: &mut Actions) {
-        let spare_members = self.is_content();
+        let spare_members = self.is_joined_with_leader();
         let refreshes = self.refreshes_of(&found);
         let Some(source) = self.source_mut(id) else {
             return;
@@ -46,7 +46,7 @@ impl Engine {
         source.listing.note(&found);
         source.keep_for(refreshes);
         let (complete, has_own) = (found.complete, found.has_own);
-        let addresses = each_once(found.addresses);
+        let addresses = deduplicate(found.addresses);
         let count = addresses.len();
         actions.push(Action::Notice(Notice::Resolved {
             source: id,
@@ -59,7 +59,7 @@ impl Engine {
                 (false, true) => Reason::DiscoveryEmpty,
                 (false, false) => Reason::DiscoveryGaps,
             };
-            self.fail(id, attempt, Failure::passing(reason), actions);
+            self.fail(id, attempt, Failure::transient(reason), actions);
         } else {
             let token = source.token();
             source.activity = Activity::Joining { attempt, token };
@@ -102,7 +102,7 @@ impl Engine {
             } else {
                 Reason::PeersUnreachable
             };
-            self.fail(id, attempt, Failure::passing(reason), actions);
+            self.fail(id, attempt, Failure::transient(reason), actions);
             return;
         }
         actions.push(Action::Notice(Notice::Joined { source: id, count }));
@@ -111,7 +111,7 @@ impl Engine {
             source.kind = Kind::Retry;
             source.last_failure = None;
         }
-        self.pause(id, attempt, Retry::Soon, actions);
+        self.schedule_retry(id, attempt, Retry::Soon, actions);
     }
 
     pub(super) fn on_join_failed(&mut self, token: Token, failure: Failure, actions: &mut Actions) {
@@ -151,8 +151,8 @@ impl Engine {
         };
         let reason = failure.reason;
         source.last_failure = Some(reason);
-        let is_excused = source.listing.has_own();
-        if source.kind == Kind::Once && !is_excused {
+        let lists_self = source.listing.has_own();
+        if source.kind == Kind::Once && !lists_self {
             let outcome = Outcome::OnceFailed { source: id, reason };
             self.phase = Phase::Stopped(outcome);
             actions.push(Action::GiveUp(outcome));
@@ -162,7 +162,7 @@ impl Engine {
         let ended = match failure.retry {
             Retry::Never => Some(Ended::Misconfigured),
             Retry::Backoff | Retry::Soon | Retry::After(_) => {
-                (is_used_up && !is_excused).then_some(Ended::Exhausted)
+                (is_used_up && !lists_self).then_some(Ended::Exhausted)
             }
         };
         if let Some(ended) = ended {
@@ -179,12 +179,12 @@ impl Engine {
             attempt,
             reason,
         }));
-        self.pause(id, attempt, failure.retry, actions);
+        self.schedule_retry(id, attempt, failure.retry, actions);
     }
 
     /// Schedules the source's next attempt, unless the agent has joined and knows a leader.
-    fn pause(&mut self, id: SourceId, attempt: u32, retry: Retry, actions: &mut Actions) {
-        let is_content = self.is_content();
+    fn schedule_retry(&mut self, id: SourceId, attempt: u32, retry: Retry, actions: &mut Actions) {
+        let is_joined_with_leader = self.is_joined_with_leader();
         // Avoid fast retries while `retry_max` applies, because they would use it up too quickly.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
         let policy = self.policy.clone();
@@ -192,14 +192,14 @@ impl Engine {
             return;
         };
         let is_soon = retry == Retry::Soon && (!is_limited || source.listing.has_own());
-        let window = if is_soon && source.take_soon(attempt) {
-            backoff::soon(&policy, attempt)
+        let window = if is_soon && source.take_fast_retry(attempt) {
+            backoff::fast_retry(&policy, attempt)
         } else if is_limited {
             backoff::counted(&policy, source.backoff_step(attempt), retry)
         } else {
             backoff::after_attempt(&policy, source.backoff_step(attempt), retry)
         };
-        if is_content {
+        if is_joined_with_leader {
             source.activity = Activity::Idle;
             return;
         }
@@ -241,7 +241,7 @@ impl Engine {
 }
 
 impl Failure {
-    const fn passing(reason: Reason) -> Self {
+    const fn transient(reason: Reason) -> Self {
         Self {
             reason,
             retry: Retry::Soon,
@@ -250,7 +250,7 @@ impl Failure {
 }
 
 /// Removes duplicate addresses, preserving order.
-fn each_once(mut addresses: Vec<Address>) -> Vec<Address> {
+fn deduplicate(mut addresses: Vec<Address>) -> Vec<Address> {
     let mut seen = BTreeSet::new();
     addresses.retain(|address| seen.insert(address.clone()));
     addresses

@@ -51,8 +51,8 @@ impl Engine {
     /// Sources beyond 65,536 are ignored; the configuration's limit is far lower.
     pub fn new(policy: Policy, sources: impl IntoIterator<Item = impl Into<Manner>>) -> Self {
         let numbered = (0..=u16::MAX).zip(sources);
-        let soon_left = if policy.founds {
-            backoff::SOON_COUNT
+        let fast_retries_left = if policy.founds {
+            backoff::FAST_RETRIES_MAX
         } else {
             0
         };
@@ -60,7 +60,7 @@ impl Engine {
             policy,
             phase: Phase::New,
             sources: numbered
-                .map(|(id, manner)| Source::new(SourceId(id), manner.into(), soon_left))
+                .map(|(id, manner)| Source::new(SourceId(id), manner.into(), fast_retries_left))
                 .collect(),
             contacts: Contacts::default(),
             is_joined: false,
@@ -132,7 +132,7 @@ impl Engine {
             Event::Started => {
                 self.phase = Phase::Seeking;
                 self.begin_all(actions);
-                self.settle(actions);
+                self.update_phase(actions);
             }
             Event::LeaderKnown => self.note_leader(),
             Event::LeaderLost => self.is_leader_known = false,
@@ -152,7 +152,7 @@ impl Engine {
     fn note_leader(&mut self) {
         self.is_leader_known = true;
         for source in &mut self.sources {
-            source.end_soon();
+            source.stop_fast_retries();
         }
     }
 
@@ -184,7 +184,7 @@ impl Engine {
             Event::Stop => self.phase = Phase::Stopped(Outcome::Told),
             Event::Started => {}
         }
-        self.settle(actions);
+        self.update_phase(actions);
     }
 
     fn when_resting(&mut self, refresh: Token, event: &Event, actions: &mut Actions) {
@@ -210,6 +210,6 @@ impl Engine {
             | Event::LeaderKnown
             | Event::Met => {}
         }
-        self.settle(actions);
+        self.update_phase(actions);
     }
 }

@@ -16,8 +16,8 @@ impl Engine {
 
     /// Starts every source that has no attempt in progress.
     pub(super) fn begin_all(&mut self, actions: &mut Actions) {
-        for place in 0..self.sources.len() {
-            self.begin(place, actions);
+        for index in 0..self.sources.len() {
+            self.begin(index, actions);
         }
     }
 
@@ -28,8 +28,8 @@ impl Engine {
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));
         let from_turn = (self.turn..self.sources.len()).chain(0..self.turn);
         let mut is_called = false;
-        for place in from_turn {
-            let Some(source) = self.sources.get_mut(place) else {
+        for index in from_turn {
+            let Some(source) = self.sources.get_mut(index) else {
                 continue;
             };
             if !source.is_startable() || !source.take_refresh() {
@@ -40,20 +40,20 @@ impl Engine {
                     continue;
                 }
                 is_called = true;
-                self.turn = place.saturating_add(1);
+                self.turn = index.saturating_add(1);
             }
-            self.begin(place, actions);
+            self.begin(index, actions);
         }
     }
 
     /// Queries a source whose content changed, unless it has an attempt in progress or is
     /// misconfigured.
     pub(super) fn on_changed(&mut self, id: SourceId, actions: &mut Actions) {
-        let place = usize::from(id.0);
-        if self.sources.get(place).is_some_and(Source::is_startable) {
+        let index = usize::from(id.0);
+        if self.sources.get(index).is_some_and(Source::is_startable) {
             self.phase = Phase::Seeking;
             actions.push(Action::Notice(Notice::Woken(Waker::Changed(id))));
-            self.begin(place, actions);
+            self.begin(index, actions);
         }
     }
 
@@ -63,33 +63,33 @@ impl Engine {
     /// completed an attempt in this round. The last condition ensures that a slow source's
     /// addresses are tried even if a faster source succeeds. It is always met eventually, because
     /// attempts have deadlines.
-    pub(super) fn settle(&mut self, actions: &mut Actions) {
+    pub(super) fn update_phase(&mut self, actions: &mut Actions) {
         if self.phase != Phase::Seeking {
             return;
         }
-        if self.is_content() {
+        if self.is_joined_with_leader() {
             for source in &mut self.sources {
                 if let Activity::Sleeping { .. } = source.activity {
                     source.activity = Activity::Idle;
                 }
             }
-            if !self.sources.iter().any(Source::is_unheard) {
+            if !self.sources.iter().any(Source::is_on_first_attempt) {
                 self.rest(actions);
             }
-        } else if self.is_hopeless() {
+        } else if self.should_give_up() {
             self.phase = Phase::Stopped(Outcome::Exhausted);
             actions.push(Action::GiveUp(Outcome::Exhausted));
         }
     }
 
     /// Whether the engine has nothing left to look for.
-    pub(super) const fn is_content(&self) -> bool {
+    pub(super) const fn is_joined_with_leader(&self) -> bool {
         self.is_joined && self.is_leader_known
     }
 
     /// Whether to give up: the agent never joined, no source will be retried, and `retry_max` is
     /// set. Without `retry_max` the agent keeps running, as in Consul, because others may join it.
-    fn is_hopeless(&self) -> bool {
+    fn should_give_up(&self) -> bool {
         let has_sources = !self.sources.is_empty();
         let are_ended = self.sources.iter().all(Source::is_ended);
         !self.was_joined && self.policy.retry_max.is_some() && has_sources && are_ended
@@ -123,8 +123,8 @@ impl Engine {
         actions.push(Action::Sleep { token, window });
     }
 
-    fn begin(&mut self, place: usize, actions: &mut Actions) {
-        let Some(source) = self.sources.get_mut(place) else {
+    fn begin(&mut self, index: usize, actions: &mut Actions) {
+        let Some(source) = self.sources.get_mut(index) else {
             return;
         };
         if source.is_startable() {

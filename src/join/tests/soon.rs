@@ -1,7 +1,7 @@
 //! A server that waits for others to bootstrap with: how soon it retries, and for how long.
 
 use super::*;
-use crate::join::backoff::SOON_COUNT;
+use crate::join::backoff::FAST_RETRIES_MAX;
 
 /// The outcome of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +107,7 @@ fn a_failure_after_many_answers_begins_its_backoff_anew() {
 
 #[test]
 fn nobody_is_awaited_for_ever() {
-    let count = usize::try_from(SOON_COUNT).unwrap();
+    let count = usize::try_from(FAST_RETRIES_MAX).unwrap();
     let found = pauses(founder(), vec![End::OnlySelf; count + 9]);
     assert!(found[..count].iter().all(|pause| *pause <= 3_000));
     assert_eq!(found[count..count + 3], [250, 500, 1_000]);

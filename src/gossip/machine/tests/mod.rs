@@ -234,21 +234,17 @@ impl World {
     }
 
     /// A push/pull that the machine asked for.
-    #[expect(
-        clippy::redundant_closure_for_method_calls,
-        reason = "the method is not generic over the lifetime in `Take`"
-    )]
     fn call(&mut self, from: SocketAddr, to: SocketAddr) -> Result<Partner, String> {
-        self.swap(from, to, |it, addr, answer| it.take_or_defer(addr, answer))
+        self.swap(from, to, |it, addr, answer| {
+            it.handle_or_defer(addr, answer)
+        })
     }
 
     /// A push/pull to join.
-    #[expect(
-        clippy::redundant_closure_for_method_calls,
-        reason = "the method is not generic over the lifetime in `Take`"
-    )]
     fn exchange(&mut self, from: SocketAddr, to: SocketAddr) -> Result<Partner, String> {
-        self.swap(from, to, |it, addr, answer| it.take_answer(addr, answer))
+        self.swap(from, to, |it, addr, answer| {
+            it.handle_response(addr, answer)
+        })
     }
 
     /// A push/pull whose messages are encoded and parsed as on the wire.

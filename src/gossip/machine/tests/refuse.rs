@@ -43,7 +43,7 @@ fn a_list_of_another_cluster_is_refused_whether_it_is_shown_or_answered() {
     assert_eq!(conflict.kind, ConflictKind::Cluster);
     let taken = world.step(1, |machine, now| {
         machine.push_pull(now, |it| {
-            it.take_answer(addr(9), Message::List(Box::new(foreign())))
+            it.handle_response(addr(9), Message::List(Box::new(foreign())))
         })
     });
     assert!(
@@ -61,7 +61,7 @@ fn a_refusal_that_is_heard_counts_too() {
         machine.answer(now, list(of_cluster("f", 9, 2)))
     });
     let taken = world.step(1, |machine, now| {
-        machine.push_pull(now, |it| it.take_answer(addr(9), refusal))
+        machine.push_pull(now, |it| it.handle_response(addr(9), refusal))
     });
     assert!(
         matches!(taken, Err(GossipError::Refused { .. })),
@@ -106,7 +106,7 @@ fn reserved() -> World {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     world.start(says("z", 5));
-    world.step(5, |machine, _| machine.admission.reserve());
+    world.step(5, |machine, _| machine.admission.start_deferring());
     world
 }
 

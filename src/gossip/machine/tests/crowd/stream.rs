@@ -129,7 +129,7 @@ impl Crowd {
             Doing::Answer(bytes) if self.open.remove(&id) => {
                 let message = Message::parse(&bytes).unwrap();
                 let taken = self.step(from, |machine, now| {
-                    machine.push_pull(now, |it| it.take_answer(addr(to), message))
+                    machine.push_pull(now, |it| it.handle_response(addr(to), message))
                 });
                 if let Call::CheckSuspect(suspect) = &call {
                     self.report(from, call, Check::of(suspect, &taken));
