@@ -1,5 +1,5 @@
-//! The agent: connects all modules as its settings say, and carries out what the deciding modules
-//! return.
+//! The agent: wires all modules together according to its configuration, and executes the decisions
+//! of the join, bootstrap and autopilot logic.
 //!
 //! ```text
 //! sources --> join engine --> gossip --> bootstrap rules --> raft --> leader's duties

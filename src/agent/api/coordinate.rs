@@ -16,21 +16,23 @@ use crate::http::{Consistency, Node, NodeError, Read};
 use crate::state::{Answer, Command, Query};
 use crate::types::Coordinate;
 
-/// The time to the first comparison. Chosen: ten probes give a usable estimate.
+/// Delay before the coordinate is first compared with the stored one. Ten gossip probes give a
+/// usable estimate.
 const FIRST_AFTER: Duration = Duration::from_secs(10);
 
-/// The least time between two comparisons (Consul's `sync_coordinate_interval_min`).
+/// Minimum interval between comparisons with the stored coordinate (Consul's
+/// `sync_coordinate_interval_min`).
 const INTERVAL: Duration = Duration::from_secs(15);
 
-/// The longest time between two comparisons. Chosen: a real move is still published within minutes.
+/// Maximum interval between comparisons, so that a real move is still published within minutes.
 const INTERVAL_MAX: Duration = Duration::from_mins(4);
 
-/// For each member of the cluster, a random part of this time is added to the interval, so that a
-/// cluster of any size compares at most eight coordinates per second on average.
+/// Maximum jitter added to the interval per cluster member. A cluster of any size then compares at
+/// most eight coordinates per second on average.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
-/// A coordinate that has moved by less than this many seconds is not written. Chosen: above the
-/// jitter of a local network, and below the round trip between two availability zones.
+/// A coordinate that has moved by less than this many seconds is not written. The value is above
+/// the jitter of a local network, and below the round trip between two availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 
 /// A move is also ignored if it is below this share of the coordinate's distance from the origin,

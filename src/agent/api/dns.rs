@@ -17,8 +17,8 @@ use crate::dns::{Catalog, Found, Ports};
 use crate::http::{Consistency, Node as _, Read};
 use crate::state::{Answer, Query, State};
 
-/// How many services have their answers cached. Chosen: most clusters have fewer. Beyond this
-/// number, the cache starts over.
+/// Maximum number of cached services; most clusters have fewer. The cache is cleared when it is
+/// full.
 const SERVICES_MAX: usize = 1_024;
 
 /// Answers DNS queries until the agent stops. Returns the first listening address.
@@ -53,8 +53,8 @@ struct AgentCatalog {
 
 impl Catalog for AgentCatalog {
     fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>> {
-        // A stale read on a server uses its own state directly: the usual path of a read would cost
-        // more than the lookup.
+        // A server handles a stale read directly from its local state, because going through the
+        // router would cost more than the lookup itself.
         let local = self.parts.router.local().filter(|_| is_stale);
         if let Some((state, age)) = local.and_then(Local::state) {
             let answer = self.ready.answer(&state, &query);
@@ -87,11 +87,11 @@ impl Catalog for AgentCatalog {
     }
 }
 
-/// The index of an answer, and the answer.
+/// A query result and the raft index at which it last changed.
 type Cached = (u64, Arc<Answer>);
 
-/// A cache of the last answers for services. The same services are queried again and again, and
-/// change rarely.
+/// Caches the instances of each service. The same services are queried repeatedly and rarely
+/// change.
 #[derive(Default)]
 struct Ready {
     /// The cached answers, by service name.
@@ -112,7 +112,7 @@ impl Ready {
             return Arc::clone(answer);
         }
         let answer = Arc::new(state.query(query).1);
-        // Do not cache names that do not exist: there is no limit to their number.
+        // Do not cache unknown service names: clients can query an unlimited number of them.
         let is_known = matches!(&*answer, Answer::Instances(found) if !found.is_empty());
         if services.len() >= SERVICES_MAX {
             services.clear();

@@ -1,4 +1,4 @@
-//! Opens the addresses of the HTTP API before the agent writes anything, and serves them until it
+//! Binds the HTTP API's listeners before the agent writes to disk, and serves them until the agent
 //! stops.
 
 use std::fs;
@@ -22,7 +22,7 @@ use crate::host::why_not_bound;
 use crate::http::{Api, Door};
 use crate::tls::Tls;
 
-/// An open address.
+/// A bound listener of the HTTP API.
 pub(crate) struct Opened {
     door: Door,
     /// The address in the form that is logged.
@@ -38,12 +38,12 @@ struct SocketFile(PathBuf);
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        // If the file does not exist, that is fine too.
+        // Best effort: the file may already be gone.
         drop(fs::remove_file(&self.0));
     }
 }
 
-/// Opens every address of the API.
+/// Binds every configured address of the API.
 pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<Opened>, AgentError> {
     let mut opened = Vec::new();
     for port in config.api_ports() {
@@ -107,7 +107,7 @@ async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener>
     }
     let listener = UnixListener::bind(path)?;
     let given = give(path, owner);
-    // If this fails, the agent doesn't start, and nothing else would remove the file.
+    // Remove the socket file on failure: the agent will not start, so nothing else would.
     given.inspect_err(|_error| drop(fs::remove_file(path)))?;
     Ok(listener)
 }
@@ -141,7 +141,7 @@ fn give(path: &Path, owner: &UnixSockets) -> io::Result<()> {
     }
 }
 
-/// Serves the API at every address. Returns the first one without TLS.
+/// Serves the API on every listener. Returns the first TCP address without TLS.
 pub(crate) fn serve(opened: Vec<Opened>, parts: &Arc<Parts>, tasks: &Tasks) -> Option<SocketAddr> {
     let first = opened.iter().find_map(|one| one.plain);
     let api = Api::new(Arc::new(AgentNode::new(Arc::clone(parts))));

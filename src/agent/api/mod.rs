@@ -1,4 +1,4 @@
-//! What the agent answers on its ports: HTTP, DNS and the server port.
+//! The agent's network interfaces: the HTTP API, DNS, and RPC on the server port.
 
 pub(crate) mod coordinate;
 pub(crate) mod dns;

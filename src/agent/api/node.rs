@@ -23,7 +23,7 @@ use crate::state::{Applied, Command, SessionEntry};
 use crate::types::{Coordinate, Member, SessionId};
 use crate::why::{Details, Report, ServerWord};
 
-/// Answers what the API asks a running agent.
+/// Implements [`Node`], the backend of the HTTP API, for a running agent.
 #[derive(Debug, Clone)]
 pub(crate) struct AgentNode {
     parts: Arc<Parts>,
@@ -141,13 +141,14 @@ impl Node for AgentNode {
         async {
             let read = self.parts.settings.wish().await;
             read.map_err(NodeError::Failed)?;
-            // The caller of the reload expects the services in the catalogue when it returns.
+            // Sync before returning, because the caller expects the reloaded services to be in the
+            // catalogue.
             let settings = self.parts.settings.now();
             let (services, definitions) = (&self.parts.services, &settings.definitions);
             services
                 .take_files(&definitions.services, &definitions.checks)
                 .await;
-            // A write that failed was logged, and will be repeated.
+            // A failed catalogue write is already logged and will be retried.
             drop(services.synced().await);
             Ok(())
         }

@@ -1,4 +1,4 @@
-//! Answers requests of other agents on the server port.
+//! Handles RPC requests from other agents on the server port.
 
 use std::sync::Arc;
 
@@ -96,7 +96,7 @@ impl ServerPort {
         Err(Refusal::new(fault.as_refusal()))
     }
 
-    /// Passes a message to raft, if the bootstrap rules accept its cluster.
+    /// Passes a message to raft if this server accepts messages from the sender's cluster.
     async fn raft_message(&self, speech: Speech, message: Bytes) -> Result<Response, Refusal> {
         self.founding
             .admit(speech, &message)

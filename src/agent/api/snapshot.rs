@@ -11,7 +11,8 @@ use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::http::{Consistency, NodeError, SnapshotDownload};
 
-/// Time limit for one chunk. Chosen: the first one waits until the largest state is compressed.
+/// Timeout for fetching one chunk. It is long because the first chunk is ready only after the whole
+/// state has been compressed.
 const CHUNK_WITHIN: Duration = Duration::from_mins(2);
 
 /// Asks a server to take a snapshot.
@@ -24,7 +25,8 @@ pub(super) async fn save(
         return Err(NodeError::Failed(text.to_owned()));
     }
     let (server, id, saved) = parts.router.ask(call::save_snapshot(consistency)).await?;
-    // Until the answer has begun, an error can still be reported with its text.
+    // Fetch the first chunk before the HTTP response starts, while an error message can still be
+    // returned to the client.
     let first = fetch(&parts, server, id).await?;
     let rest = stream::try_unfold(parts, move |parts| async move {
         let chunk = fetch(&parts, server, id).await?;

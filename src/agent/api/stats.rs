@@ -9,7 +9,7 @@ use crate::http::{AutopilotReport, Stats};
 use crate::raft::Status;
 use crate::services::Counts;
 
-/// One group.
+/// The keys and values of one section of `quorate info`, such as `raft`.
 type Group = BTreeMap<String, String>;
 
 /// All groups with their current values.
@@ -178,8 +178,8 @@ fn server(parts: &Parts, status: &Status) -> Group {
     ])
 }
 
-/// What the leader knows about the voters, so that an alert can report the loss of one before the
-/// quorum is lost.
+/// Voter health as seen by the leader, so that monitoring can alert on a lost voter before quorum
+/// is lost.
 fn autopilot(report: &AutopilotReport) -> Group {
     let voters = || report.servers.iter().filter(|server| server.is_voter);
     let healthy = voters().filter(|server| server.is_healthy).count();
@@ -238,7 +238,7 @@ fn consensus(status: &Status) -> Group {
     ])
 }
 
-/// The number of voters besides this one; `None` if this server is not a voter.
+/// The number of voters besides this one; 0 if this server is not a voter.
 fn other_voters(status: &Status) -> usize {
     let votes = status.voters().any(|voter| voter.id == status.id);
     if votes {

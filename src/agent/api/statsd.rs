@@ -7,10 +7,11 @@ use crate::host::Refused;
 use crate::http::{Metrics, Node};
 use crate::telemetry::series::until_next_interval;
 
-/// The largest datagram, in bytes; it fits into one packet on every network.
+/// Maximum datagram size in bytes, small enough to avoid IP fragmentation.
 const DATAGRAM_BYTES: usize = 1_400;
 
-/// Sends for ever. Returns immediately if no server is configured.
+/// Sends the metrics once per interval, forever. Returns immediately if no statsd server is
+/// configured.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 pub(crate) async fn run(node: impl Node) {
     let to = node.telemetry();

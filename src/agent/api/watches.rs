@@ -1,5 +1,5 @@
-//! Runs the watches of configuration files: queries the agent's own API, and calls a watch's
-//! handler when the answer changes.
+//! Runs the watches defined in configuration files. Each watch queries the agent's own API and
+//! calls its handler when the response changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +16,8 @@ use crate::http::Api;
 use crate::services::hand_over;
 use crate::types::Loose;
 
-/// The pause after a failed query, times the number of failures in a row.
+/// Backoff after a failed query, multiplied by the number of consecutive failures.
 const REST: Duration = Duration::from_secs(5);
-/// The longest pause.
 const REST_MAX: Duration = Duration::from_mins(3);
 
 /// Runs the watches of the current settings, and restarts them after a reload. Never returns.
@@ -30,7 +29,8 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
         if wanted != blocks {
             following.shutdown().await;
             for block in &wanted {
-                // A block that cannot be parsed was already refused with the settings.
+                // Parse errors can be ignored: invalid watches are rejected when the configuration
+                // is loaded.
                 let read = Loose::new(block.clone()).ok().map(WatchDefinition::read);
                 if let Some(Ok(watch)) = read {
                     following.spawn(follow(api.clone(), watch));
@@ -44,7 +44,7 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
     }
 }
 
-/// Runs one watch for ever.
+/// Runs one watch until the future is dropped.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 async fn follow(api: Api, watch: WatchDefinition) {
     let Ok(question) = watch.watched.question() else {

@@ -1,4 +1,4 @@
-//! What all other folders of the agent use.
+//! Errors and helpers shared by all modules of the agent.
 
 pub(crate) mod error;
 pub(crate) mod members;
@@ -24,8 +24,8 @@ pub(crate) fn chain(error: &dyn Error) -> String {
     text
 }
 
-/// Takes a lock, also if a thread panicked while holding it: no holder can leave a half-finished
-/// change.
+/// Locks a mutex, ignoring poisoning. This is safe because no critical section can leave its data
+/// half updated.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
 //! The part of raft's status that seldom changes.
 //!
-//! The full status changes with every heartbeat and every write. One task follows it, so that the
-//! others sleep until the leader or the configuration changes.
+//! The full status changes with every heartbeat and every write. A single task watches it, so that
+//! other tasks wake only when the leader or the raft configuration changes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use super::publish;
 use crate::raft::Raft;
 use crate::types::RaftId;
 
-/// The longest wait for a change, because raft does not report that a leader has fallen silent.
+/// Interval at which the status is polled, because raft sends no notification when the leader's
+/// heartbeats stop.
 const SILENCE_CHECK: Duration = Duration::from_millis(500);
 
 /// The leader and the configuration. On a client it is empty and never changes.
@@ -27,7 +28,7 @@ pub(crate) struct RaftView {
     pub(crate) peers: Vec<(RaftId, SocketAddr)>,
 }
 
-/// Publishes the view until raft ends.
+/// Publishes the view until raft shuts down.
 pub(crate) async fn follow(raft: Raft, view: watch::Sender<RaftView>) {
     let mut watch = raft.watch_status();
     loop {
@@ -45,7 +46,7 @@ pub(crate) async fn follow(raft: Raft, view: watch::Sender<RaftView>) {
     }
 }
 
-/// Waits until the view meets the caller's condition. Returns false if raft ends first.
+/// Waits until the view meets the caller's condition. Returns false if raft shuts down first.
 pub(crate) async fn until(
     view: &mut watch::Receiver<RaftView>,
     is_wanted: impl FnMut(&RaftView) -> bool,

@@ -1,6 +1,6 @@
 //! The tasks of an agent. Each has a name and stops with the agent.
 //!
-//! If a task panics, the agent ends with an error that names the task: an agent must not run half
+//! If a task panics, the agent exits with an error that names the task: an agent must not run half
 //! broken.
 
 use std::future::Future;
@@ -31,7 +31,7 @@ impl Tasks {
         (tasks, died)
     }
 
-    /// Runs a future until it ends or the agent stops, whichever comes first.
+    /// Runs a future until it completes or the agent stops, whichever comes first.
     pub(crate) fn spawn(
         &self,
         name: &'static str,
@@ -43,8 +43,8 @@ impl Tasks {
         });
     }
 
-    /// Runs a future that watches [`Self::stopping`] and ends by itself. Stopping the agent waits
-    /// for it.
+    /// Runs a future that is not cancelled on shutdown. The future must watch [`Self::stopping`]
+    /// and return on its own, because [`Self::stop`] waits for it.
     pub(crate) fn spawn_to_end(
         &self,
         name: &'static str,
@@ -53,18 +53,18 @@ impl Tasks {
         let deaths = self.deaths.clone();
         self.tracker.spawn(async move {
             if AssertUnwindSafe(work).catch_unwind().await.is_err() {
-                // A full channel means that another panic is already ending the agent.
+                // A full channel means that another panic is already shutting down the agent.
                 let _first_death_wins = deaths.try_send(name.to_owned());
             }
         });
     }
 
-    /// The signal that the agent stops.
+    /// A token that is cancelled when the agent stops.
     pub(crate) fn stopping(&self) -> CancellationToken {
         self.stop.clone()
     }
 
-    /// Tells every task to stop, and waits until the last one has.
+    /// Signals every task to stop and waits for all of them to finish.
     pub(crate) async fn stop(&self) {
         self.stop.cancel();
         self.tracker.close();

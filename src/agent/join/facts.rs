@@ -1,5 +1,5 @@
-//! Facts that the join driver reads locally: living members, members that left, and whether there
-//! is a leader.
+//! Facts that the join driver reads locally: live members, members that left, and whether there is
+//! a leader.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::join::Event;
 use crate::types::{Member, MemberStatus};
 use crate::why::Told;
 
-/// After this time without a leader, the agent looks for other agents again. Chosen: longer than
+/// After this time without a leader, the agent looks for other agents again. This is longer than
 /// any election.
 const LEADERLESS: Duration = Duration::from_secs(10);
 
@@ -41,7 +41,7 @@ impl JoinDriver {
         BTreeSet::from([self.gossip.local_addr(), self.gossip.own().gossip_addr])
     }
 
-    /// Addresses of the other living members.
+    /// Gossip addresses of the live members.
     pub(super) fn alive(&self) -> BTreeSet<SocketAddr> {
         let members = self.gossip.members();
         alive(&members)
@@ -68,8 +68,8 @@ impl JoinDriver {
         self.look_at_leader();
     }
 
-    /// How many other servers there should be: on a server the number of other voters, on a client
-    /// one.
+    /// The minimum number of other servers expected to be alive: all other voters on a server, and
+    /// 1 on a client.
     fn floor(&self) -> usize {
         match &self.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
@@ -103,8 +103,8 @@ impl JoinDriver {
         }
     }
 
-    /// Whether the server that this client uses reports that there is no leader: the cluster may be
-    /// elsewhere.
+    /// Whether this client's server reports that it has no leader. The working cluster may then be
+    /// at other addresses.
     fn is_told_of_no_leader(&self) -> bool {
         let word = self.told.borrow();
         let said = word.as_ref().and_then(|word| word.as_ref().ok());

@@ -1,9 +1,8 @@
 //! Watches join sources that are files, so that a change takes effect at once and not with the next
 //! attempt.
 //!
-//! This module reads the files again and again instead of using the system's notifications: a list
-//! may be on a network disk, behind a symbolic link that is replaced, or in a folder that does not
-//! exist yet, and none of these is reported.
+//! The files are polled. File system notifications would miss a file that is on a network disk,
+//! behind a symbolic link that is replaced, or in a directory that does not exist yet.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,11 +16,12 @@ use tokio::time::{Instant, sleep};
 use super::lookup::{Lookup, Text};
 use crate::join::SourceId;
 
-/// Least pause between two reads. Chosen: short for a waiting operator, and reading a list of usual
-/// size takes a tenth of a millisecond.
+/// Minimum interval between two reads of a file. It can be short enough for a waiting operator,
+/// because reading a typical list takes about 0.1 ms.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// Reading takes at most `1 / SHARE` of the time, however long the file is.
+/// The interval is at least this many times as long as the last read took, which limits the cost of
+/// polling a large file.
 const SHARE: u32 = 20;
 
 /// The result of reading one source, and how long it took.
@@ -35,7 +35,8 @@ struct Look {
 /// The join sources that are files.
 pub(super) struct Files {
     lookup: Lookup,
-    /// The content of each source at its last attempt; `None` before the first answer.
+    /// The content of each source at its last join attempt; `None` before the first successful
+    /// lookup.
     said: BTreeMap<SourceId, Option<Text>>,
     looks: FuturesUnordered<BoxFuture<'static, Look>>,
 }
@@ -61,11 +62,12 @@ impl Files {
         }
     }
 
-    /// Returns the next source whose content differs from its last attempt. The same source is
-    /// returned until it is queried again. Never returns if no source is a file.
+    /// Waits for a source whose content has changed since its last join attempt. That source is
+    /// returned on every poll until [`Self::note`] records the new content. Returns `None` if no
+    /// source is a file.
     ///
     /// # Cancel safety
-    /// Nothing is lost.
+    /// No change is missed if the future is dropped.
     pub(super) async fn changed(&mut self) -> Option<SourceId> {
         loop {
             let look = self.looks.next().await?;

@@ -1,4 +1,4 @@
-//! Log lines about joining, with Consul's texts where it has one.
+//! Log messages about joining, using Consul's wording where Consul has an equivalent.
 
 use std::net::SocketAddr;
 
@@ -21,7 +21,7 @@ pub(super) fn start(sources: &Sources) {
 /// messages.
 pub(super) fn notice(sources: &Sources, seen: &Seen, notice: Notice) {
     let name = |source| sources.name(source);
-    // There is no error if only this agent itself was found.
+    // The error string is empty if the source listed only this agent; omit the field then.
     let detail = |source| Some(seen.error(source)).filter(|error| !error.is_empty());
     match notice {
         Notice::Resolved {
@@ -93,7 +93,7 @@ pub(crate) fn failures(report: &JoinReport) -> String {
     lines.join("; ")
 }
 
-/// A hint about the correct port, if the address has one of Consul's other ports.
+/// Suggests the gossip port if the address uses the default RPC or HTTP port.
 fn hint(addr: SocketAddr) -> String {
     let whose = match addr.port() {
         8300 => "the port for requests to servers",

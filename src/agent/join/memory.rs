@@ -17,31 +17,31 @@ use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
 use crate::types::{Member, NodeId};
 
-/// How long a change that does not concern servers may wait. Chosen: longer than the start of many
-/// agents takes.
+/// Minimum interval between writes when only clients have changed. This is longer than a large
+/// group of agents takes to start.
 const LATER: Duration = Duration::from_secs(20);
 
-/// What is on disk, and what is still to be written.
+/// Tracks which member addresses are on disk and when the next write is due.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     stored: Picture,
-    /// When addresses were last returned for writing, whether the write succeeded or not.
+    /// When the last write was attempted, whether or not it succeeded.
     tried_at: Option<Instant>,
-    /// The addresses that were returned for writing.
+    /// The addresses of the write in progress.
     next: Picture,
     is_stale: bool,
 }
 
-/// The addresses at one moment.
+/// The member addresses at one point in time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Picture {
     all: Vec<Home>,
-    /// The living servers.
+    /// The live servers.
     servers: BTreeSet<SocketAddr>,
 }
 
 impl Memory {
-    /// The addresses to write, if it is time to.
+    /// The addresses to write, if a write is due now.
     pub(super) fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<Home>> {
         let now = picture(members, own);
         self.is_stale = !now.all.is_empty() && now.all != self.stored.all;
@@ -54,12 +54,12 @@ impl Memory {
         Some(self.next.all.clone())
     }
 
-    /// When the waiting change is to be written, if there is one.
+    /// When the deferred write is due, if there is one.
     pub(super) fn due_at(&self) -> Option<Instant> {
         Some(self.tried_at.filter(|_| self.is_stale)? + LATER)
     }
 
-    /// Whether a change has waited for long enough.
+    /// Whether a deferred write is due.
     pub(super) fn is_overdue(&self) -> bool {
         let has_rested = |at: Instant| at.elapsed() >= LATER;
         self.is_stale && self.tried_at.is_none_or(has_rested)

@@ -1,7 +1,7 @@
-//! Carries out what the join engine asks for, and reports the results to it.
+//! Executes the actions of the join engine and feeds the results back as events.
 //!
-//! This module decides nothing: [`join::Engine`](crate::join::Engine) does. It adds input and
-//! output, the random part of each pause, and the log.
+//! [`join::Engine`](crate::join::Engine) makes all decisions. This module adds I/O, backoff jitter
+//! and logging.
 
 mod facts;
 mod files;
@@ -51,7 +51,7 @@ pub(crate) use sources::{Entry, Sources};
 use status::Seen;
 pub(crate) use status::Sight;
 
-/// What the driver uses.
+/// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
 pub(crate) struct Inputs {
     pub(crate) settings: watch::Receiver<Arc<Config>>,
@@ -72,14 +72,14 @@ struct Done {
     detail: Option<(SourceId, Detail)>,
 }
 
-/// Details about a source after a task; `None` keeps what was known.
+/// An update to a source's status after a task. A field that is `None` keeps its previous value.
 #[derive(Default)]
 struct Detail {
-    /// The complete error.
+    /// The error message, including its causes.
     error: Option<String>,
-    /// Addresses that answered and refused the join.
+    /// Addresses that responded and refused the join.
     refused: Option<Vec<Refused>>,
-    /// The part of a successful answer that is shown.
+    /// The summary of a successful lookup for the status report.
     listing: Option<Listing>,
     /// The hosts and ports that the source listed, before names were resolved.
     text: Option<Text>,
@@ -108,7 +108,7 @@ pub(crate) struct JoinDriver {
     sights: watch::Sender<Vec<Sight>>,
     /// Sources whose first success was logged.
     joined: BTreeSet<SourceId>,
-    /// Since when there has been no known leader.
+    /// When the current period without a known leader began.
     leaderless: Option<Instant>,
     was_alone: bool,
     servers_before: usize,
@@ -178,7 +178,8 @@ impl JoinDriver {
                     self.handle(done.event);
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
-                // After a reload the sources are asked again, so that the operator sees the effect.
+                // After a reload the sources are queried again, so that the operator sees the
+                // effect.
                 Ok(()) = self.settings.changed() => {
                     self.lookup.forget_refusals();
                     self.handle(Event::Asked);
@@ -278,7 +279,7 @@ impl JoinDriver {
         publish(&self.sights, now);
     }
 
-    /// Writes the members' addresses for the next start, when it is time.
+    /// Persists the members' addresses for the next start, if a write is due.
     async fn remember(&mut self, members: &[Member]) {
         let own = self.gossip.own().node_id;
         let Some(list) = self.memory.due(members, own) else {

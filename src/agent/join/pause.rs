@@ -1,10 +1,9 @@
-//! The pause before a source's next attempt. It ends early when a silent address starts to accept
-//! connections.
+//! The backoff before a source's next join attempt. It is cut short when an unreachable address
+//! starts to accept connections.
 //!
-//! The pauses grow to spare cloud APIs and busy servers, but an agent should not wait for half a
-//! minute after the servers are back. So while it pauses, it tries to connect to the addresses that
-//! gave no connection. Addresses that refused the join are not tried: they do not shorten the
-//! pause.
+//! The backoff grows to protect cloud APIs and busy servers, but an agent should not wait for half
+//! a minute after the servers are back. So during the backoff it keeps trying to connect to the
+//! unreachable addresses. Addresses that were reachable but refused the join are not probed.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,18 +16,18 @@ use super::work::draw;
 use crate::host::Host;
 use crate::join::{Event, Token, Window};
 
-/// The pause between two rounds of connection attempts. Chosen: an agent should serve within 2 s
-/// after a fault is repaired, and many waiting agents should not all connect at once.
+/// Random interval between rounds of connection attempts. An agent should be ready within 2 s after
+/// a fault is repaired, and the jitter keeps waiting agents from all connecting at once.
 const EVERY: Window = Window {
     from: Duration::from_millis(500),
     to: Duration::from_millis(1_500),
 };
-/// How long an address may take to accept. Chosen: far more than a round trip.
+/// Timeout for one connection attempt, far longer than a round trip.
 const WITHIN: Duration = Duration::from_millis(500);
 /// How many addresses are tried in one round; the others follow in the next.
 const AT_ONCE: usize = 16;
 
-/// Sleeps for the pause, or until one of the silent addresses accepts a connection.
+/// Sleeps for `pause`, or until one of the unreachable addresses in `silent` accepts a connection.
 pub(super) async fn sleep(
     token: Token,
     pause: Duration,
@@ -45,7 +44,7 @@ pub(super) async fn sleep(
     }
 }
 
-/// Returns once one of the addresses accepts a connection. Never returns without addresses.
+/// Returns once one of the addresses accepts a connection. Never returns if the list is empty.
 async fn answered(mut silent: Vec<SocketAddr>, host: &dyn Host) {
     if silent.is_empty() {
         return std::future::pending().await;

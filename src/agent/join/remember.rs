@@ -1,25 +1,25 @@
 //! Chooses the members whose addresses are kept on disk for the next start.
 //!
-//! Pure. Failed servers are kept too: an agent that crashes while the servers are down has to find
-//! them again, and may have no other source. Members that left are not kept.
+//! This module does no I/O. Failed servers are kept too: an agent that crashes while the servers
+//! are down has to find them again, and may have no other source. Members that left are not kept.
 
 use std::net::SocketAddr;
 
 use crate::datadir::Home;
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// The most members that are kept. Chosen: a cluster has fewer servers.
+/// Maximum number of stored addresses, which is more than a cluster has servers.
 const KEPT_MAX: usize = 64;
 
-/// The members in the order in which they are tried: living servers, failed servers, then other
-/// living members.
+/// The members in the order in which they are tried: live servers, failed servers, then other live
+/// members.
 pub(super) fn worth(members: &[Member], own: NodeId) -> Vec<Home> {
     let others = members.iter().filter(|member| member.says.node_id != own);
     let mut ranked: Vec<(u8, SocketAddr, NodeId)> = others
         .filter_map(|member| Some((rank(member)?, member.says.gossip_addr, member.says.node_id)))
         .collect();
     ranked.sort_unstable();
-    // Several members may have had one address; the first one has the best rank.
+    // Several members may have used the same address. Keep the first, which has the best rank.
     let mut seen = std::collections::BTreeSet::new();
     ranked.retain(|(_, addr, _)| seen.insert(*addr));
     ranked.truncate(KEPT_MAX);

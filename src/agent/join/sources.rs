@@ -13,12 +13,12 @@ use crate::datadir::Home;
 use crate::join::{self, Cost, Engine, Kind, Manner, SourceId};
 use crate::types::Address;
 
-/// A source.
+/// A source of addresses to join.
 #[derive(Debug, Clone)]
 pub(crate) enum Entry {
     /// Addresses of members from the last run.
     Remembered(Vec<SocketAddr>),
-    /// One value of `retry_join` or `start_join`, which mean the same.
+    /// One value of `retry_join` or `start_join`, which are treated alike.
     Retry(Source),
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    /// Parses the configured sources, without asking any of them.
+    /// Parses the configured sources, without querying any of them.
     ///
     /// # Errors
     /// The first entry that cannot be parsed.
@@ -50,7 +50,8 @@ impl Sources {
         self
     }
 
-    /// What the bootstrap knows before any source was asked: each of them may still list a server.
+    /// The discovery state before the first lookup. Every configured source counts as incomplete,
+    /// because it may still list a server.
     pub(crate) fn untold(&self) -> Evidence {
         let configured = self
             .entries
@@ -62,7 +63,7 @@ impl Sources {
         }
     }
 
-    /// The state of the sources before any of them was asked.
+    /// The status of each source before its first lookup.
     pub(crate) fn unasked(&self) -> Vec<Sight> {
         self.entries
             .iter()
@@ -83,7 +84,7 @@ impl Sources {
         })
     }
 
-    /// The configured sources whose answers depend on files of this machine.
+    /// The configured sources that read local files.
     pub(super) fn of_files(&self) -> impl Iterator<Item = (SourceId, Query)> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(&self.entries);
         numbered.filter_map(|(id, entry)| match entry {
@@ -105,9 +106,9 @@ impl Sources {
         self.entry(id).map(ToString::to_string).unwrap_or_default()
     }
 
-    /// What the configured sources have listed so far. Addresses of the last run are left out: an
-    /// agent that was in a cluster has its id on disk, and the old neighbours of a blank server may
-    /// be gone.
+    /// What the configured sources have listed so far, as input to the bootstrap. Addresses stored
+    /// by the last run are ignored: a former cluster member has its cluster id on disk anyway, and
+    /// for a server without a cluster those peers may no longer exist.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
         let mut evidence = Evidence {
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
@@ -131,7 +132,8 @@ impl Sources {
     }
 }
 
-/// The engine got these addresses from the driver, always with a port.
+/// Converts an address from the engine back to a socket address. This succeeds for all addresses
+/// that the driver passed in, since they have an IP address and a port.
 pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
     address.to_socket_addr(address.port()?)
 }

@@ -1,7 +1,7 @@
 //! The state of each join source, as `/v1/agent/why` shows it: last error, refusals, next attempt.
 //!
-//! This module decides nothing. The engine knows what a source is doing; this module adds the texts
-//! and times.
+//! The join engine tracks what each source is doing. This module adds error messages and
+//! timestamps.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,7 +14,8 @@ use crate::join::{Activity, Engine, Notice, SourceId};
 use crate::types::Reason;
 use crate::why::{Doing, Listing, Refused, Source};
 
-/// The last known state of a source, with the times from which its age is computed.
+/// The last known status of a join source. It stores timestamps, from which durations are computed
+/// on each read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Sight {
     source: Source,
@@ -25,7 +26,7 @@ pub(crate) struct Sight {
 }
 
 impl Sight {
-    /// A source that has not been asked yet.
+    /// A source that has not been queried yet.
     pub(super) fn unasked(name: String) -> Self {
         Self {
             source: Source {
@@ -46,7 +47,7 @@ impl Sight {
         }
     }
 
-    /// The last successful answer of the source, with its age now.
+    /// The source's last successful lookup, with its current age.
     pub(crate) fn listing(&self) -> Option<Listing> {
         let (listing, at) = self.listing.clone()?;
         Some(Listing {
@@ -74,7 +75,7 @@ struct Memory {
     error: String,
     refused: Vec<Refused>,
     silent: Vec<SocketAddr>,
-    /// The last successful answer, and its time.
+    /// The last successful lookup and when it finished.
     listing: Option<(Listing, Instant)>,
     busy_at: Option<Instant>,
     failed_at: Option<Instant>,
@@ -115,7 +116,7 @@ impl Seen {
         self.0.entry(source).or_default().busy_at = Some(Instant::now());
     }
 
-    /// Records the pause before the next attempt.
+    /// Records the backoff before the next attempt.
     pub(super) fn sleeps(&mut self, source: Option<SourceId>, pause: Duration) {
         if let Some(source) = source {
             self.0.entry(source).or_default().next_at = Some(Instant::now() + pause);
@@ -173,7 +174,7 @@ const fn doing(activity: Activity) -> (Doing, u32) {
     }
 }
 
-/// Whether this reason means that an address answered and refused, and was not just silent.
+/// Whether the peer responded and refused the join, as opposed to being unreachable.
 pub(super) const fn is_refusal(reason: Reason) -> bool {
     !matches!(reason, Reason::PeersUnreachable)
 }

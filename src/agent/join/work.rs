@@ -1,4 +1,4 @@
-//! The three kinds of tasks that the engine asks for. Each ends in an event.
+//! The lookups and joins that the join engine requests. Each produces an event for the engine.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -18,16 +18,16 @@ use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window}
 use crate::types::Address;
 use crate::why::{Listing, Refused};
 
-/// Time limit of one lookup with all its pages.
+/// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
 
-/// How many addresses of an answer are shown, beside their number. Chosen: enough to recognise
-/// them.
+/// Maximum number of addresses per source in the status report, enough to recognise the hosts. The
+/// total is reported separately.
 const ADDRESSES_SHOWN: usize = 50;
-/// How many gaps of an answer are shown. Chosen: they usually have the same cause.
+/// Maximum number of partial lookup failures in the status report. They usually share one cause.
 const GAPS_SHOWN: usize = 8;
 
-/// Asks a source for its addresses. `agents` is the number of agents that share the quota of its
+/// Queries a source for its addresses. `agents` is the number of agents that share the quota of its
 /// API.
 pub(super) async fn resolve(
     entry: Option<Entry>,
@@ -101,7 +101,7 @@ async fn list(entry: Option<Entry>, lookup: &Lookup, agents: usize) -> Result<Li
     }
 }
 
-/// The part of an answer that is shown.
+/// Summarises a lookup result for the status report.
 fn listing(listed: &Listed) -> Listing {
     let shown = listed.addresses.iter().take(ADDRESSES_SHOWN);
     Listing {
@@ -130,7 +130,8 @@ fn failure(unresolved: &Unresolved) -> Failure {
     Failure { reason, retry }
 }
 
-/// Joins the addresses. Those that are to be spared are skipped and count as reached.
+/// Joins the addresses. Addresses in `spared` are already members, so they are skipped and count as
+/// reached.
 pub(super) async fn join(
     gossip: Gossip,
     source: SourceId,
@@ -173,7 +174,7 @@ pub(super) async fn join(
     }
 }
 
-/// The addresses that answered and refused.
+/// The addresses that responded but refused the join.
 fn refused(report: &JoinReport) -> Vec<Refused> {
     let all = report.failed.iter();
     let refused = all.filter(|(_, error)| is_refusal(reason(error)));
@@ -194,7 +195,8 @@ fn silent(report: &JoinReport) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// The reason of a join that failed because it was refused; of several, the most specific one.
+/// Why the join failed, or `None` if any address was reached. An explicit refusal takes precedence
+/// over "unreachable".
 fn refusal(report: &JoinReport) -> Option<Reason> {
     if !report.contacted.is_empty() || !report.own.is_empty() {
         return None;

@@ -1,6 +1,6 @@
 //! `auto_reload_config`: requests a reload when a configuration file or a certificate has changed.
 //!
-//! The files are polled. The system's notifications would miss a symbolic link that is replaced
+//! The files are polled. File system notifications would miss a symbolic link that is replaced
 //! further up the path, which is how Kubernetes updates mounted files.
 
 use std::collections::BTreeMap;
@@ -15,13 +15,14 @@ use tokio::time::sleep;
 
 use crate::agent::running::reload::Settings;
 
-/// Time between two polls. Consul collects changes for the same length of time.
+/// Polling interval. Consul coalesces file changes over the same period.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Inode, size, and time of the last change (seconds, nanoseconds) of each file.
 type Versions = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
-/// Records the present files, and returns the task that watches them. The task never ends.
+/// Records the current versions of the files, and returns a future that polls them for changes
+/// forever.
 pub(super) fn watch(settings: Arc<Settings>) -> impl Future<Output = ()> {
     let loaded = versions(&settings.now().watched_paths());
     poll(settings, loaded)
@@ -45,7 +46,7 @@ async fn poll(settings: Arc<Settings>, mut loaded: Versions) {
     }
 }
 
-/// The versions of the files, and of the files in the directories.
+/// The version of each file in `paths`. A directory stands for the files directly inside it.
 fn versions(paths: &[PathBuf]) -> Versions {
     let files = |path: &Path| match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
@@ -58,7 +59,7 @@ fn versions(paths: &[PathBuf]) -> Versions {
             (file.ino(), file.size(), file.ctime(), file.ctime_nsec()),
         ))
     };
-    // A log file in a configuration directory would cause a reload after every reload.
+    // Skip log files: each reload writes to the log, which would trigger another reload.
     let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
     paths
         .iter()

@@ -1,4 +1,4 @@
-//! Starts gossip as the configuration says.
+//! Starts gossip from the agent's configuration.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -90,14 +90,13 @@ impl Agent {
         Arc::clone(&self.parts.settings)
     }
 
-    /// The receiver for reload requests. After the first call it returns a receiver that never gets
-    /// any.
+    /// Takes the receiver for reload requests. Later calls return a closed receiver.
     fn wishes(&mut self) -> mpsc::Receiver<reload::Wish> {
         let taken = self.wishes.take();
         taken.unwrap_or_else(|| mpsc::channel(1).1)
     }
 
-    /// Returns when the agent ends without being stopped.
+    /// Waits until the agent exits on its own, for example after a leave or a failure.
     pub async fn ended(&mut self) -> End {
         tokio::select! {
             Some(end) = self.ends.recv() => end,
@@ -117,7 +116,7 @@ impl Agent {
         }
         self.parts.gossip.stop().await;
         if let Some(path) = &self.parts.config.pid_file {
-            // If the file does not exist, that is fine too.
+            // Best effort: the file may already be gone.
             drop(std::fs::remove_file(path));
         }
         info!(target: "agent", "agent stopped");

@@ -1,4 +1,4 @@
-//! An agent as a process: it starts, runs until a signal or its end, and returns an exit code.
+//! Runs an agent as a process: handles signals, reloads and restarts, and returns the exit code.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::agent::common::{AgentError, End};
 use crate::agent::running::reload::{Reload, Settings, WISHES_MAX, Wish};
 use crate::config::Config;
 
-/// How long a leave may take before the process ends anyway (as in Consul).
+/// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Runs one agent to its end, and reports to the service manager in the environment.
+/// Runs an agent until it exits, and reports its state to systemd if `NOTIFY_SOCKET` is set.
 ///
 /// # Errors
 /// When the agent cannot start; nothing is left running then.
@@ -33,8 +33,8 @@ pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
     }
 }
 
-/// Runs the agent once. Returns no exit code if it has to be started again, then with the current
-/// settings.
+/// Starts the agent and returns its exit code, or `None` if it must be restarted. For a restart,
+/// `config` is updated to the most recently loaded settings.
 async fn live(
     config: &mut Config,
     reload: &Arc<Reload>,
@@ -46,7 +46,7 @@ async fn live(
     Ok(to_its_end(agent, config, reload, manager, signals).await)
 }
 
-/// Waits for the end of a running agent.
+/// Handles signals and reloads until the agent exits. Returns `None` if it must be restarted.
 async fn to_its_end(
     mut agent: Agent,
     config: &mut Config,
@@ -91,8 +91,8 @@ fn end_in_words(end: &End) -> String {
     }
 }
 
-/// Reloads the settings at each SIGHUP and at each request. Requests that are waiting are answered
-/// together. Never returns.
+/// Reloads the settings on each SIGHUP and each reload request. Queued requests share one reload.
+/// Never returns.
 async fn hear_wishes(
     settings: &Arc<Settings>,
     reload: &Arc<Reload>,
@@ -113,13 +113,13 @@ async fn hear_wishes(
         let done = read_again(settings, reload).await;
         manager.reloaded();
         for wish in waiting {
-            // The caller may have given up.
+            // The requester may have stopped waiting for the result.
             drop(wish.send(done.clone()));
         }
     }
 }
 
-/// Reloads in a separate thread, because files may be slow, and signals must still be handled.
+/// Reloads on a blocking thread, so that slow file I/O does not delay signal handling.
 async fn read_again(settings: &Arc<Settings>, reload: &Arc<Reload>) -> Result<(), String> {
     let (settings, reload) = (Arc::clone(settings), Arc::clone(reload));
     let reading = tokio::task::spawn_blocking(move || settings.reload(&reload));
@@ -155,7 +155,7 @@ impl Signals {
     }
 }
 
-/// Handles an agent that ended by itself: after `leave`, or because a part of it failed.
+/// Handles an agent that exited on its own: after `leave`, or because a part of it failed.
 async fn finish(agent: Agent, end: End) -> Option<u8> {
     match &end {
         End::Left => info!(target: "agent", "left the cluster"),
@@ -170,7 +170,7 @@ async fn finish(agent: Agent, end: End) -> Option<u8> {
     }
 }
 
-/// Ends the agent after a signal. Returns 0 after a leave, otherwise 1, as Consul does.
+/// Stops the agent after a signal. Returns 0 after a leave, otherwise 1, as Consul does.
 async fn stop(agent: Agent, name: &str, leaves: bool, signals: &mut Signals) -> u8 {
     info!(target: "agent", signal = name, "caught");
     if !leaves {

@@ -1,4 +1,4 @@
-//! The parts that only a server has, before its tasks run.
+//! Opens the server-only components: the RPC listener, the bootstrap record and raft.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -16,10 +16,10 @@ use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
 use crate::types::ServerRole;
 
-/// Raft's folder in the data directory.
+/// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";
 
-/// The parts that only a server has, before its tasks run.
+/// The server-only components, opened but not yet running.
 pub(crate) struct Server {
     pub(crate) raft: Raft,
     pub(crate) listener: Listener,
@@ -50,8 +50,8 @@ pub(crate) async fn open(config: &Config, ground: &Ground) -> Result<Server, Age
     let listener = Listener::with_limits(&*ground.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
     let prepared = ground.dir.work(|dir| {
-        // Before any file of raft is written: without a raft id, such files would look like those
-        // of another server.
+        // Store the raft id before writing any raft file. Raft files without an id would appear to
+        // belong to another server.
         recover::before_ids(dir)?;
         let raft_id = dir.raft_id()?;
         recover::at_start(dir)?;
@@ -96,8 +96,8 @@ pub(crate) async fn open(config: &Config, ground: &Ground) -> Result<Server, Age
     })
 }
 
-/// Refuses a cluster member whose raft log is gone. A server that stopped between entering its
-/// cluster and raft's first write has lost nothing.
+/// Refuses to start a cluster member whose raft log is gone. An empty log is accepted if the server
+/// stopped after joining its cluster but before raft's first write, since nothing was lost.
 async fn check_log(ground: &Ground, book: &Book, raft: &Raft) -> Result<(), AgentError> {
     if !raft.is_pristine().await? {
         return Ok(book.note_spoken().await?);
@@ -109,7 +109,8 @@ async fn check_log(ground: &Ground, book: &Book, raft: &Raft) -> Result<(), Agen
     Ok(())
 }
 
-/// Opens the bootstrap record, and brings the record `cluster` in line with it.
+/// Opens the bootstrap record and reconciles it with the cluster id, which is stored in a separate
+/// file.
 async fn open_book(ground: &Ground) -> Result<Book, AgentError> {
     let mut book = Book::open(ground.dir.clone()).await?;
     if book.is_wiping() {
@@ -120,8 +121,8 @@ async fn open_book(ground: &Ground) -> Result<Book, AgentError> {
     match (book.ledger().cluster(), ground.former) {
         (Some(cluster), _) => ground.membership.enter(cluster).await?,
         (None, Some(former)) => {
-            // A data directory that a client used belongs to its cluster, so this server must not
-            // create another one.
+            // A client previously used this data directory. Record that its cluster exists, so that
+            // this server does not bootstrap a second cluster.
             if let Some(heard) = book.ledger().with_heard(former) {
                 book.write(heard).await?;
             }
@@ -131,7 +132,8 @@ async fn open_book(ground: &Ground) -> Result<Book, AgentError> {
     Ok(book)
 }
 
-/// Deletes the raft state of a failed proposal: one entry that was never committed, and the votes.
+/// Deletes the raft state of a failed bootstrap proposal: one entry that was never committed, and
+/// the votes.
 async fn wipe(storage: Storage) -> Result<(), AgentError> {
     let place = storage.clone();
     let wiped = storage.work(move || match place {

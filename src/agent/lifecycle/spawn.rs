@@ -26,7 +26,7 @@ use crate::agent::why::{self, Teller};
 use crate::raft::Raft;
 use crate::rpc::Listener;
 
-/// The tasks of servers and clients.
+/// Starts the tasks that run on both servers and clients.
 pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
     let (gossip, membership) = (&parts.gossip, &parts.membership);
     services(parts, tasks);
@@ -81,7 +81,7 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     });
 }
 
-/// The tasks of servers only.
+/// Starts the tasks that run only on servers.
 pub(super) fn server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, lives: Lives) {
     let (Some(raft), Some(founding), Some(local)) =
         (&parts.raft, &parts.founding, parts.router.local())
@@ -126,7 +126,7 @@ pub(super) fn server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, live
     tasks.spawn_to_end("rpc", listener.serve(port, stopping.cancelled_owned()));
 }
 
-/// Follows raft's status on a server, and ends the agent if raft fails.
+/// Watches raft's status on a server, and shuts the agent down if raft fails.
 pub(super) fn raft_view(
     raft: Option<Raft>,
     end: mpsc::Sender<End>,
@@ -153,7 +153,7 @@ pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
     }
 }
 
-/// Starts the task that finds out why the agent does not serve.
+/// Starts the task that determines whether the agent is ready, and if not, why.
 pub(super) fn why(parts: &Parts, tasks: &Tasks, teller: Teller) {
     let inputs = why::Inputs {
         why: parts.why.clone(),

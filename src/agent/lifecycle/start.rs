@@ -37,7 +37,7 @@ use crate::services::Services;
 use crate::tls::Tls;
 use crate::types::{ClusterId, NodeId};
 
-/// The parts that servers and clients have.
+/// The components that both servers and clients set up first.
 pub(crate) struct Ground {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) dir: DataDir,
@@ -216,7 +216,7 @@ async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentErro
     Ok(place.work(move || DataDir::open(path.as_path())).await?)
 }
 
-/// Checks that the other ports can be opened, before anything is written.
+/// Checks that the gossip and server ports can be bound, before anything is written to disk.
 fn check_addresses(host: &dyn Host, config: &Config) -> Result<(), AgentError> {
     let listen = |addr: SocketAddr, setting: &'static str| {
         let bound = host.listen(addr).map(drop);

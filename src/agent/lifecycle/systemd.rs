@@ -1,9 +1,9 @@
 //! Messages to a service manager: systemd's notify protocol (`sd_notify(3)`).
 //!
-//! A unit of `Type=notify` counts as started once this agent's API answers. The unit's status and
-//! `/v1/status/ready` say whether the agent serves. So a machine finishes booting even if the other
-//! servers are missing. The main loop answers the watchdog, and only while the bootstrap loop runs,
-//! so systemd restarts an agent that hangs.
+//! A unit of `Type=notify` counts as started once the agent's API responds, so a machine finishes
+//! booting even if the other servers are missing. Readiness is reported separately, in the unit's
+//! status and at `/v1/status/ready`. The main loop pings the watchdog only while the readiness loop
+//! (see [`Why::is_live`]) is running, so systemd restarts an agent that hangs.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,12 +18,12 @@ use tracing::debug;
 
 use crate::agent::why::Why;
 
-/// Pause before a message is repeated that the manager did not take. Chosen: a busy manager resumes
-/// reading within a second, and an agent's start is not delayed for longer.
+/// Delay before resending a message after the manager's socket was full. A busy manager resumes
+/// reading within a second, and a longer delay would hold up the agent's start.
 const SAY_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// How many messages may wait for a manager that does not read. Beyond it, the oldest are dropped.
+/// Maximum number of queued messages. Beyond this limit, the oldest are dropped.
 const OWED_MAX: usize = 32;
-/// The longest status, in bytes. systemd accepts messages of 4 KiB.
+/// Maximum length of the status, in bytes. systemd accepts messages of 4 KiB.
 const STATUS_BYTES_MAX: usize = 2048;
 
 /// Reads an environment variable.
@@ -33,16 +33,16 @@ type Variables<'a> = dyn Fn(&str) -> Option<String> + 'a;
 #[derive(Debug)]
 pub(crate) struct Manager {
     to: Option<(UnixDatagram, SocketAddr)>,
-    /// How often the watchdog is answered; `None` if it is off.
+    /// Interval between watchdog pings; `None` if the watchdog is disabled.
     feed_every: Option<Duration>,
-    /// Messages that the manager has not taken yet, in order.
+    /// Messages that could not be sent yet, oldest first.
     owed: Mutex<VecDeque<String>>,
-    /// Notified when a message has to wait.
+    /// Notified when a message is left in the queue.
     owes: Notify,
 }
 
 impl Manager {
-    /// The manager in the environment of this process.
+    /// The service manager that the environment variable `NOTIFY_SOCKET` points to.
     pub(crate) fn of_process() -> Self {
         Self::named(&|name| std::env::var(name).ok(), std::process::id())
     }
@@ -73,12 +73,12 @@ impl Manager {
         }
     }
 
-    /// Tells the service manager that the agent's API answers.
+    /// Notifies the service manager that the agent's API is listening.
     pub(crate) fn started(&self) {
         self.tell("READY=1".to_owned());
     }
 
-    /// Reports why the agent does not serve, or that it does, and answers the watchdog. Never
+    /// Keeps the unit's status in sync with the agent's readiness, and pings the watchdog. Never
     /// returns.
     pub(crate) async fn attend(&self, why: Why) {
         if self.to.is_none() {
@@ -116,7 +116,7 @@ impl Manager {
         }
     }
 
-    /// Repeats messages that the manager did not take.
+    /// Retries the queued messages until they are sent.
     #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
     async fn say_again(&self) {
         loop {
@@ -140,13 +140,13 @@ impl Manager {
         self.tell("READY=1".to_owned());
     }
 
-    /// Tells the service manager that the agent is about to end.
+    /// Tells the service manager that the agent is about to exit.
     pub(crate) fn stopping(&self, why: &str) {
         self.tell(format!("STOPPING=1\nSTATUS={}", one_line(why)));
     }
 
-    /// Sends a message after those that wait. If the manager does not take it, it is repeated
-    /// later.
+    /// Queues a message and flushes the queue. If the manager's socket is full, the message is
+    /// retried later.
     fn tell(&self, words: String) {
         if self.to.is_none() {
             return;
@@ -164,14 +164,14 @@ impl Manager {
         }
     }
 
-    /// Sends waiting messages until the manager takes no more.
+    /// Sends queued messages until the manager's socket is full.
     fn pay(&self, owed: &mut VecDeque<String>) {
         while owed.front().is_some_and(|words| self.send(words)) {
             owed.pop_front();
         }
     }
 
-    /// Sends a message; false if the manager is busy and may take it later.
+    /// Sends a message. Returns false if the socket is full and the message should be retried.
     fn send(&self, words: &str) -> bool {
         let Some((socket, to)) = &self.to else {
             return true;

@@ -13,12 +13,12 @@ use super::evidence::Evidence;
 use crate::agent::common::chain;
 use crate::gossip::Gossip;
 
-/// Pause after a failed write of the record, and between checks while servers of two clusters are
-/// known.
+/// Retry interval after a failed write of the cluster id, and while servers of two different
+/// clusters are known.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Adopts the cluster of the known servers once they all name the same one, and no join source has
-/// led to another.
+/// Adopts the cluster id that all known servers announce, unless a join source has led to a
+/// different cluster.
 pub(crate) async fn run(
     gossip: Gossip,
     membership: Arc<Membership>,

@@ -44,7 +44,7 @@ impl Membership {
         *self.cluster.borrow()
     }
 
-    /// Reports when this agent enters a cluster.
+    /// Subscribes to the cluster id, which changes when this agent joins a cluster.
     pub(crate) fn watch(&self) -> watch::Receiver<Option<ClusterId>> {
         self.cluster.subscribe()
     }
@@ -82,9 +82,9 @@ pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, go
     }
 }
 
-/// The cluster of the servers in the member list, if they all name the same one.
+/// The cluster id that the live servers announce, if they all agree.
 ///
-/// A client adopts this cluster. If the servers name two clusters, it adopts neither.
+/// A client adopts this cluster. If the servers announce two clusters, it adopts neither.
 pub(crate) fn candidate(members: &[Member]) -> Option<ClusterId> {
     let alive = members
         .iter()

@@ -1,4 +1,5 @@
-//! Reads from gossip's conflicts why this agent cannot enter a cluster.
+//! Turns the conflicts that gossip records, such as duplicate node names, into explanations of why
+//! an agent cannot join a cluster.
 //!
 //! This module does not decide which agent is refused: gossip does.
 
@@ -16,25 +17,27 @@ use crate::tls::Tls;
 use crate::types::{ClusterId, Member, Reason};
 use crate::why::Said;
 
-/// How long a refusal is reported after it last happened. Chosen: three times the default interval
+/// How long a refusal is reported after it last happened. This is three times the default interval
 /// between the attempts of a failing join source.
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
-/// How long an agent that was refused once is taken to be still there. Chosen: a reason must
-/// disappear within 10 s of its cause.
+/// How long an agent that was refused only once is assumed to be still running. A reported problem
+/// must clear within 10 s after its cause is gone.
 const STRANGER_FRESH: Duration = Duration::from_secs(10);
 
-/// How long an agent that was refused repeatedly is assumed to be still running. Chosen: it tries
-/// again within the longest interval, 30 s by default.
+/// Maximum time that a repeatedly refused agent is assumed to be still running. A running agent
+/// would retry within the maximum retry interval, 30 s by default.
 const STRANGER_FRESH_MAX: Duration = Duration::from_secs(40);
 
-/// How long a TLS error is reported after it last happened. Chosen: an agent that needs a server
-/// calls it every few seconds.
+/// How long a TLS error is reported after it last happened. Agents connect to servers every few
+/// seconds, so a persistent error recurs within this time.
 const TLS_FRESH: Duration = Duration::from_secs(20);
 
-/// How long a blank agent waits for the first answers of all its join sources before a cluster may
-/// add it: the sources may lead to another cluster. Chosen: a lost SYN packet is repeated after 1 s
-/// and 3 s, and a source that is silent for longer must not keep a new server out.
+/// How long an agent without a cluster waits for the first results of all its join sources before
+/// it lets a cluster add it. The sources may lead to a different cluster.
+///
+/// The value covers SYN retransmissions after 1 s and 3 s. A slower source must not keep a new
+/// server from joining.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Why the other agents refuse this agent: the last refusal of its node id or name.
@@ -47,7 +50,8 @@ pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
 }
 
 /// Agents that were recently refused because of their node id, name or datacenter, and so may be
-/// missing here. Each is listed once, the latest first, with what to do about it.
+/// missing from the member list. Each is listed once, most recent first, with advice for the
+/// operator.
 pub(crate) fn strangers(gossip: &Gossip) -> Vec<Said> {
     let conflicts = gossip.conflicts();
     let seen = Arc::clone(&conflicts.borrow());
@@ -64,8 +68,8 @@ const fn is_of_a_stranger(conflict: &Conflict) -> bool {
     matches!(conflict.kind, NodeId | NodeName | Datacenter)
 }
 
-/// Whether the refused agent is probably still running. It would try again, at growing intervals,
-/// so one that came once and not again is gone.
+/// Whether the refused agent is probably still running. A running agent retries with backoff, so it
+/// is considered gone once its next attempt is overdue.
 fn goes_on(seen: &SeenConflict, now: Instant) -> bool {
     let gaps = u32::try_from(seen.count.saturating_sub(1)).unwrap_or(u32::MAX);
     let time = seen.last_seen.saturating_duration_since(seen.first_seen);
@@ -74,15 +78,15 @@ fn goes_on(seen: &SeenConflict, now: Instant) -> bool {
     now.saturating_duration_since(seen.last_seen) < patience.min(STRANGER_FRESH_MAX)
 }
 
-/// Describes the conflict, with advice that fits any agent on which it is read.
+/// Describes the conflict, with advice that is correct on either side of it.
 fn said_of(conflict: &Conflict) -> Said {
     let what = match conflict.kind {
         ConflictKind::NodeId => "node id",
         ConflictKind::NodeName => "name",
         _ => "datacenter",
     };
-    // If other agents refused this one, do not advise stopping the agent that they keep: it may be
-    // the legitimate one.
+    // If this agent is the one that was refused, do not advise stopping the other agent, which may
+    // be the legitimate member.
     let who = match conflict.refused_by {
         None => format!("the agent at {}", conflict.theirs.addr),
         Some(_) => "one of the two".to_owned(),
@@ -94,7 +98,7 @@ fn said_of(conflict: &Conflict) -> Said {
     }
 }
 
-/// Why no member of an existing cluster is in the member list, if one was recently refused.
+/// The recent conflict, if any, that explains why the member list contains no member of `cluster`.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     let members = gossip.members();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
@@ -102,7 +106,8 @@ pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     refused.filter(|_| !members.iter().any(is_of_it))
 }
 
-/// Why a blank agent joins no cluster: it met members of two.
+/// Reports that this agent cannot choose a cluster to join, because it has met members of two
+/// different clusters.
 pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
     if !gossip.counters().is_torn {
         return None;
@@ -112,20 +117,20 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
     })
 }
 
-/// Returns once every source was asked and its addresses were tried, or after a time limit.
+/// Waits until every join source has been queried and its addresses tried, or until the timeout.
 pub(crate) async fn sources_heard(mut evidence: watch::Receiver<Evidence>) {
     let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
     let _heard_or_late = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
 }
 
-/// Allows clusters to add this agent once its own sources have answered.
+/// Lets a cluster add this agent once the agent's own join sources have been tried.
 pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     sources_heard(evidence).await;
     gossip.open();
 }
 
-/// The last TLS error, if it is recent. `is_caller` chooses between incoming and outgoing
-/// connections.
+/// The last recent TLS error: on incoming connections if `is_caller` is true, otherwise on outgoing
+/// ones.
 pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
     let last = troubles.iter().find(|one| one.is_caller == is_caller)?;
@@ -135,7 +140,7 @@ pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said
     };
     let who = match members.iter().find(is_it) {
         Some(member) => format!("{} ({})", member.says.name, last.addr),
-        // The port of a caller is random.
+        // Omit the source port of an incoming connection, which is ephemeral.
         None if is_caller => last.addr.ip().to_string(),
         None => last.addr.to_string(),
     };

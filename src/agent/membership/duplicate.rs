@@ -1,11 +1,14 @@
-//! Ends this agent if it runs on a copy of a living member's data directory.
+//! Shuts this agent down if it runs on a copy of a live member's data directory.
 //!
-//! It has to be certain that this agent is the copy and not the original. So the other agent must
-//! have answered under the same node id, and must have started earlier. In addition, either no
-//! other member accepts this agent, or this agent met the other one before it had asked all its
-//! join sources once; a member that accepts this agent may then have started at the same moment and
-//! met the copy first. Until it is certain, the agent reports `node-id-conflict` and keeps trying,
-//! because the other agent may be stopped.
+//! The agent exits only if it is certainly the copy: another agent responded with the same node id
+//! and started earlier. In addition, one of these must hold:
+//!
+//! - No other member accepts this agent.
+//! - The conflict appeared before this agent finished its first round of joins. A member that
+//!   accepts this agent may then simply have started at the same time and met the copy first.
+//!
+//! Otherwise the agent reports `node-id-conflict` and keeps retrying, because the other agent may
+//! yet be stopped.
 
 use std::sync::Arc;
 
@@ -17,7 +20,7 @@ use crate::agent::common::End;
 use crate::agent::common::members::is_alone;
 use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
 
-/// Runs until this agent is found to be the copy, or gossip ends.
+/// Runs until this agent is found to be the copy, or gossip shuts down.
 pub(crate) async fn run(
     gossip: Gossip,
     mut evidence: watch::Receiver<Evidence>,

@@ -1,5 +1,5 @@
-//! What the join sources say about servers that may exist. A new cluster needs the consent of more
-//! than half of these.
+//! The potential servers that the join sources have discovered. Bootstrapping a cluster requires
+//! the consent of a majority of them.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,11 +11,11 @@ use crate::types::{Address, Member};
 pub(crate) struct Evidence {
     /// Addresses that a source lists now.
     pub(crate) listed: BTreeSet<SocketAddr>,
-    /// Addresses at which an agent answered, including this agent itself.
+    /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,
-    /// Sources that have not given a complete answer yet.
+    /// Sources that have not returned a complete result yet.
     pub(crate) open_sources: BTreeSet<String>,
-    /// Whether every source was asked, and its addresses were tried, at least once.
+    /// Whether every source was queried, and its addresses were tried, at least once.
     pub(crate) is_first_round_over: bool,
 }
 

@@ -19,8 +19,8 @@ pub(crate) fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
     Ok(Some(Keys::new(key(own)?, accepted)))
 }
 
-/// Whether gossip was switched from plain to encrypted or back. A running agent does not do that:
-/// it could no longer talk to the other members.
+/// Whether the new configuration turns gossip encryption on or off. A reload does not apply this
+/// change, because the agent could no longer talk to the other members.
 pub(crate) const fn are_switched(before: &Config, next: &Config) -> bool {
     before.encrypt.is_some() != next.encrypt.is_some()
 }

@@ -3,7 +3,7 @@
 //!
 //! A recovery gives a cluster a new id, and clients keep the old one. They do not change to the new
 //! cluster by themselves: an address does not prove that the new cluster is the successor of the
-//! old one. An operator can let a client follow by removing its record of the cluster id.
+//! old one. An operator can move a client to the new cluster by deleting its stored cluster id.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::datadir::DataDir;
 use crate::gossip::{Conflict, ConflictKind, Gossip};
 use crate::types::{ClusterId, Member};
 
-/// Runs until gossip ends. Logs one line for each other cluster.
+/// Runs until gossip shuts down. Logs one line for each other cluster.
 pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
     let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
     let mut told = None;

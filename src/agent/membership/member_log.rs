@@ -1,4 +1,4 @@
-//! One log line for each member that joins, leaves or fails, in Consul's words.
+//! One log line for each member that joins, leaves or fails, using Consul's wording.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::types::{Member, MemberStatus, NodeId};
 /// The generation and status of a member when it was last logged.
 type Logged = (u64, MemberStatus);
 
-/// Logs the changes of the member list until gossip ends.
+/// Logs the changes of the member list until gossip shuts down.
 pub(crate) async fn run(mut members: watch::Receiver<Arc<[Member]>>) {
     let mut known: BTreeMap<NodeId, Logged> = BTreeMap::new();
     loop {

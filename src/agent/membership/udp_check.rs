@@ -1,5 +1,6 @@
-//! Warns if no datagrams of other members arrive, for example because of a wrong `advertise_addr`.
-//! The others do not notice: this agent can call them, and so it looks alive.
+//! Warns if no UDP datagrams arrive from other members, for example because of a wrong
+//! `advertise_addr`. The other members do not notice the problem: this agent can still connect to
+//! them, so it appears alive.
 
 use std::time::Duration;
 
@@ -8,11 +9,11 @@ use tracing::warn;
 
 use crate::gossip::{Counters, Gossip};
 
-/// How often the counters are compared. Chosen: a member probes another member every second, and
-/// gets an answer.
+/// Interval between checks of the datagram counters. Gossip probes a member every second, so
+/// several responses are expected per interval.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// After this many comparisons without a datagram, the warning is logged. Chosen: short losses are
-/// over by then.
+/// Number of consecutive checks without a received datagram before the warning is logged, so that
+/// brief packet loss is ignored.
 const LOOKS: u32 = 2;
 
 /// Runs until the agent stops.
@@ -38,7 +39,7 @@ pub(crate) async fn run(gossip: Gossip) {
     }
 }
 
-/// Whether this agent sent datagrams to living members and received none.
+/// Whether this agent sent datagrams to live members and received none.
 fn is_deaf(before: &Counters, now: &Counters) -> bool {
     let gone = now.failed.saturating_add(now.left);
     let has_company = now.members.saturating_sub(gone) > 1;

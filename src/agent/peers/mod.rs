@@ -19,10 +19,11 @@ use crate::types::{Member, NodeId, RaftId};
 use crate::why::Told;
 pub(crate) use prober::Prober;
 
-/// How many batches of probes may wait, and how many may run. Further callers wait.
+/// Maximum number of queued probe batches, and also of batches in flight. Further callers wait.
 const BATCHES_MAX: usize = 256;
 
-/// The reason that a server gave to this client, or why none did; `None` before the first probe.
+/// The readiness status that a server reported to this client, or the error if no server responded;
+/// `None` before the first probe.
 pub(crate) type ServerReason = Option<Result<Told, String>>;
 
 /// Probes to send together, and the signal that their results are in the table.
@@ -39,8 +40,8 @@ pub(crate) struct Peers {
     own: NodeId,
     started: Instant,
     batches: mpsc::Sender<Batch>,
-    /// The last server that [`Self::answers`] found silent, and when. Locked while it probes, so
-    /// that thousands of waiting reads share two probes.
+    /// The last server that [`Self::answers`] found unresponsive, and when. The lock is held while
+    /// probing, so that thousands of blocked reads share the same two probes.
     last_silent: tokio::sync::Mutex<Option<(RaftId, Duration)>>,
     reason: watch::Sender<ServerReason>,
     removal: watch::Sender<Option<RemovalEntry>>,
@@ -63,7 +64,7 @@ impl Peers {
         (Arc::clone(&peers), Prober::new(peers, pool, asked))
     }
 
-    /// The time on the table's clock.
+    /// The time since startup, which the table uses for its timestamps.
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
     }
@@ -89,8 +90,8 @@ impl Peers {
         }
     }
 
-    /// Whether a server has answered since this time, or answers now. It gets two probes, so that a
-    /// busy server does not count as silent.
+    /// Whether a server has responded since `since`. If not, it is probed up to twice, so that a
+    /// busy server is not mistaken for an unresponsive one.
     pub(crate) async fn answers(&self, to: RaftId, addr: SocketAddr, since: Duration) -> bool {
         let has_answered = || self.table(|table, _| table.has_answered(to, since));
         let mut last_silent = self.last_silent.lock().await;
@@ -110,8 +111,7 @@ impl Peers {
         answered
     }
 
-    /// On a client, watches what the servers report about whether and why the cluster does not
-    /// serve.
+    /// On a client, subscribes to the readiness status that the servers report.
     pub(crate) fn reason(&self) -> watch::Receiver<ServerReason> {
         self.reason.subscribe()
     }

@@ -20,23 +20,22 @@ use crate::raft::{Raft, Status};
 use crate::rpc::{HelloError, Pool, RpcError};
 use crate::types::{ClusterId, RaftId};
 
-/// How long a server may take to answer. Chosen: a hundred round trips within a datacenter, and a
-/// busy disk.
+/// Timeout for one probe. It allows for a hundred round trips within a datacenter and a busy disk.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between the probe rounds of a server. The timeouts in the table of peers assume this value.
 const SERVER_EVERY: Duration = Duration::from_secs(1);
-/// Pause of a client while the cluster serves. Chosen: a client must show a lost leader within
-/// seconds, and a hundred clients must not burden a server.
+/// A client's probe interval while the cluster is ready: short enough to report a lost leader
+/// within seconds, and long enough that a hundred clients do not burden a server.
 const CLIENT_EVERY: Duration = Duration::from_secs(2);
-/// Pause of a client while the cluster does not serve.
+/// A client's probe interval while the cluster is not ready.
 const CLIENT_RETRY: Duration = Duration::from_millis(250);
-/// How many servers a client probes if the first is silent or has no leader. Chosen: if two of five
-/// servers are down, at least one of three answers.
+/// Total number of servers that a client probes if the first is unresponsive or has no leader. With
+/// two of five servers down, at least one of any three responds.
 const CLIENT_TRIES: usize = 3;
 /// A client probes and ranks all servers after this time plus up to 50% jitter, as in Consul.
 const RANK_EVERY: Duration = Duration::from_mins(2);
 /// After servers were added or removed, a client ranks the servers again at a random moment within
-/// this time. Chosen: a new server soon gets its share of clients, but not all at once.
+/// this time. That way a new server soon gets its share of clients, but not all at once.
 const RANK_WITHIN: Duration = Duration::from_secs(5);
 
 /// The probing task before it runs.
@@ -68,7 +67,7 @@ impl Prober {
         tokio::join!(client_rounds(&peers, registered), self.send_batches());
     }
 
-    /// Sends the probes that are asked for, and records their results.
+    /// Sends the queued probes and records their results.
     pub(crate) async fn send_batches(mut self) {
         let (peers, pool) = (&*self.peers, &self.pool);
         let batches = stream::poll_fn(|context| self.batches.poll_recv(context));
@@ -147,15 +146,15 @@ async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
         tokio::select! {
             () = sleep_until(now + pause), if !known.is_empty() => {}
             Ok(()) = members.changed(), if known.is_empty() => {}
-            // This node has entered the catalogue, so there is a leader now.
+            // Probe again immediately: registering this node succeeded, so there is a leader now.
             Ok(()) = registered.changed() => {}
             else => return,
         }
     }
 }
 
-/// Probes the client's server, and a few others if it is silent or has no leader. Publishes the
-/// best result, and returns whether the cluster serves.
+/// Probes the client's preferred server, and a few others if that server is unresponsive or has no
+/// leader. Publishes the best result, and returns whether the cluster is ready.
 async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {
     let turn = servers.get(..CLIENT_TRIES).unwrap_or(servers);
     let Some((first, others)) = turn.split_first() else {
@@ -187,7 +186,7 @@ async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
     peers.table(|table, now| table.record(probe, result, sent, now));
 }
 
-/// Sends a question as a request that every release answers.
+/// Sends one probe, using only request types that every released version supports.
 async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallError> {
     let Probe { to, addr, question } = probe;
     Ok(match question {
@@ -219,7 +218,8 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
     })
 }
 
-/// The leader in a configuration that includes this server; `None` if it is this server.
+/// The leader according to another server's raft configuration. `None` if that configuration does
+/// not include this server, or names this server as the leader.
 fn leader_of(own: RaftId, peers: &[RaftPeer]) -> Option<Leader> {
     let is_in = peers.iter().any(|peer| peer.raft_id == own);
     let leader = peers.iter().find(|peer| peer.is_leader)?;

@@ -1,4 +1,4 @@
-//! Typed requests: a [`Call<T>`] is a request whose answer is a `T`.
+//! Typed requests: a [`Call<T>`] is a request whose result is a `T`.
 //!
 //! The table at the end pairs each request with its response, so callers never see a [`Response`].
 
@@ -16,30 +16,29 @@ use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{NodeName, RaftId, SessionId};
 use crate::why::Said;
 
-/// A request whose answer is a `T`.
+/// A request whose result is a `T`.
 pub(crate) struct Call<T> {
-    /// What is sent.
     pub(crate) request: Request,
-    /// Takes the answer out of the response.
+    /// Extracts the typed result from the response.
     pub(crate) answer: fn(Response) -> Result<T, NodeError>,
 }
 
-/// Why a call to one server has no answer.
+/// Why an RPC to one server failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
-    /// The server was not reached, or did not answer in time.
+    /// The server was not reached, or did not respond in time.
     #[error(transparent)]
     Rpc(RpcError),
     /// The request or the response is malformed.
     #[error(transparent)]
     Wire(#[from] WireError),
-    /// The server answered with an error.
+    /// The server responded with an error.
     #[error(transparent)]
     Failed(#[from] NodeError),
 }
 
 impl<T> Call<T> {
-    /// Sends the request once to this server, which does not forward it.
+    /// Sends the request to the server at `to`, without retries or forwarding.
     pub(crate) async fn send(
         self,
         pool: &Pool,
@@ -56,7 +55,8 @@ impl<T> Call<T> {
     }
 }
 
-/// The error for a response without the answer. The response is not shown: it may contain values.
+/// Converts a failure or an unexpected response into an error. An unexpected response is left out
+/// of the message because it may contain user data.
 fn error_of(response: Response) -> NodeError {
     match response {
         Response::Failed(error) => error,

@@ -1,9 +1,10 @@
-//! Makes sure that only one process speaks for a raft id.
+//! Ensures that only one process uses each raft id.
 //!
-//! If a data directory is copied and both are started, two processes have the same raft id. Both
-//! could vote, which would be voting twice, and the copy lacks what the original acknowledged
-//! since. Each start of an agent has a higher generation. Gossip decides which generation of a node
-//! is current, and raft accepts messages and answers only from that one.
+//! If agents run on both a data directory and its copy, two processes have the same raft id. They
+//! could vote twice in one term, and the copy lacks entries that the original has acknowledged. To
+//! tell them apart, every start of an agent gets a higher generation number. Gossip decides which
+//! generation of a node is current, and raft accepts requests and responses only from that
+//! generation.
 
 use std::sync::{Arc, OnceLock};
 
@@ -19,10 +20,9 @@ pub(crate) struct Lives {
     members: Arc<OnceLock<MemberWatch>>,
 }
 
-/// The member list, with notice of changes.
 type MemberWatch = watch::Receiver<Arc<[Member]>>;
 
-/// Why a raft message or answer is rejected.
+/// Why a raft message or response is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Stale {
     /// Gossip does not know the node, or not yet.
@@ -31,7 +31,7 @@ pub(crate) enum Stale {
     /// Gossip knows a newer generation of the node.
     #[error("node-id-conflict: a process that was started later is the member with this node id")]
     Past,
-    /// An older generation of the node is a living member.
+    /// An older generation of the node is a live member.
     #[error(
         "node-id-conflict: a process that was started earlier is the living member with this node id"
     )]
@@ -47,7 +47,7 @@ impl Lives {
         }
     }
 
-    /// Uses the member list of this gossip from now on. A second call changes nothing.
+    /// Starts using gossip's member list. Later calls have no effect.
     pub(crate) fn follow(&self, gossip: &Gossip) {
         let _first_counts = self.members.set(gossip.watch());
     }
@@ -65,7 +65,7 @@ impl Lives {
         self.check(|member| member.says.node_id == node_id, generation)
     }
 
-    /// Checks the sender of an answer from a raft node.
+    /// Checks the sender of a response from a raft node.
     ///
     /// # Errors
     /// The sender is not the current process of the node with that raft id.
@@ -86,8 +86,8 @@ impl Lives {
     }
 }
 
-/// A generation newer than the known one is accepted if the known process is down: gossip may not
-/// have reached the new process yet, and no other process can confirm it.
+/// Checks a sender's generation against the member list. A newer generation is accepted if the
+/// listed process is down, because gossip may not have learned of the restart yet.
 fn judge(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
     let known = known.ok_or(Stale::Unknown)?;
     let is_down = matches!(known.status, MemberStatus::Failed | MemberStatus::Left);

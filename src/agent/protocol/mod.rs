@@ -1,8 +1,8 @@
 //! The protocol between agents on the server port (8300): `postcard` in the frames of the module
 //! `rpc`.
 //!
-//! New variants are added at the end, and existing ones never change. A new request also gets a
-//! row in [`call`], which ties it to its answer.
+//! New variants are added at the end, and existing ones never change. A new request also gets a row
+//! in [`call`], which ties it to its response.
 
 pub(crate) mod call;
 pub(crate) mod generations;
@@ -24,7 +24,7 @@ use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId};
 use crate::why::Said;
 
-/// Longest wait of a blocking read: ten minutes plus up to one sixteenth as jitter.
+/// Maximum wait of a blocking read: ten minutes plus up to one sixteenth as jitter.
 const WAIT_MAX: Duration = Duration::from_secs(640);
 
 /// A request to a server.
@@ -34,7 +34,7 @@ pub(crate) enum Request {
     Raft(RaftMessage),
     /// A message of the bootstrap protocol.
     Founding(bootstrap::Message),
-    /// A write. Only the leader does it.
+    /// A write. Handled only by the leader.
     Write(Command),
     /// A read with a given consistency.
     Read(Read),
@@ -47,21 +47,21 @@ pub(crate) enum Request {
         /// Answer from this server's own copy, without asking the leader.
         stale: bool,
     },
-    /// Like `RemoveServer` without a name. No release sends it, but removing the variant would
+    /// Like `RemoveServer` without `through`. No release sends it, but removing the variant would
     /// renumber the following ones.
     RemovePeer(PeerName),
     /// Hands leadership to the server with this node id or raft id, or to any server.
     TransferLeader(Option<String>),
-    /// Removes a server from the raft configuration for good. Only the leader does it.
+    /// Permanently removes a server from the raft configuration. Handled only by the leader.
     RemoveServer {
         /// The server to remove.
         peer: PeerName,
-        /// The agent that the operator used.
+        /// The agent that received the operator's command.
         through: NodeName,
     },
     /// Asks whether an operator removed this raft node, according to the receiver's own state.
     Removal(RaftId),
-    /// Asks the receiver why it does not serve.
+    /// Asks whether the receiver is ready, and if not, why.
     Why,
     /// Asks for server health. Only the leader knows it.
     Autopilot,
@@ -75,8 +75,8 @@ pub(crate) enum Request {
 
 /// A raft message, and the cluster that it belongs to.
 ///
-/// The frame names a cluster only once the cluster has committed an entry; raft's first messages
-/// come earlier.
+/// The cluster id is included here because RPC frames carry it only after the cluster's first
+/// commit, and raft exchanges messages before that.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RaftMessage {
     /// The cluster id.
@@ -87,20 +87,21 @@ pub(crate) struct RaftMessage {
     pub(crate) message: Bytes,
 }
 
-/// The answer to a raft message, and the process that gave it.
+/// The response to a raft message, with the generation of the process that sent it.
 ///
 /// If a data directory was copied, two processes have the same raft id. The receiver must know
-/// which one answered.
+/// which one responded.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RaftAnswer {
-    /// The generation of the answering process.
+    /// The generation of the responding process.
     pub(crate) generation: u64,
-    /// The answer, as the module `raft` encoded it.
+    /// The response, as the module `raft` encoded it.
     pub(crate) message: Bytes,
 }
 
 impl Request {
-    /// Limits the wait of the request to what the API allows, whatever the sender wrote.
+    /// Caps the wait time of a blocking read at the API's maximum, since the sender is not trusted
+    /// to do so.
     pub(crate) fn bounded(mut self) -> Self {
         if let Self::Read(read) = &mut self {
             read.wait = read.wait.min(WAIT_MAX);
@@ -119,7 +120,8 @@ impl Request {
         )
     }
 
-    /// The same request with at most this wait, because part of its time may be over.
+    /// A copy of the request with its wait time capped at `wait`, so that a retry blocks only for
+    /// the remaining time.
     pub(crate) fn within(&self, wait: Duration) -> Self {
         let mut request = self.clone();
         if let Self::Read(read) = &mut request {
@@ -128,7 +130,7 @@ impl Request {
         request
     }
 
-    /// How long the request asks the server to wait before it answers.
+    /// How long the server may block before it responds; zero except for blocking reads.
     pub(crate) const fn wait(&self) -> Duration {
         match self {
             Self::Read(read) if read.min_index.is_some() => read.wait,
@@ -146,50 +148,50 @@ pub(crate) struct Envelope {
     pub(crate) request: Request,
 }
 
-/// The answer, one variant for each kind of request.
+/// The response, one variant for each kind of request.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Response {
-    /// The answer to `Raft`.
+    /// The response to `Raft`.
     Raft(RaftAnswer),
-    /// The answer to `Founding`.
+    /// The response to `Founding`.
     Founding(bootstrap::Answer),
-    /// The answer to `Write`.
+    /// The response to `Write`.
     Written(Applied),
-    /// The answer to `Read`.
+    /// The response to `Read`.
     Found(Found),
-    /// The answer to `Leader`.
+    /// The response to `Leader`.
     Leader(Option<SocketAddr>),
-    /// The answer to `Peers`.
+    /// The response to `Peers`.
     Peers(Vec<SocketAddr>),
-    /// The answer to `RaftConfiguration`.
+    /// The response to `RaftConfiguration`.
     RaftConfiguration(RaftConfiguration),
     /// The request needs the leader, and this server is not the leader. Nothing was done.
     NotLeader,
     /// The request was refused or failed.
     Failed(NodeError),
-    /// The answer to `RemovePeer`, `RemoveServer` and `TransferLeader`.
+    /// The response to `RemovePeer`, `RemoveServer` and `TransferLeader`.
     Changed,
-    /// The answer to `Removal`: the record of the removal, if this server was removed.
+    /// The response to `Removal`: the record of the removal, if this server was removed.
     Removal(Option<RemovalEntry>),
-    /// The answer to `Why`.
+    /// The response to `Why`.
     Why(WireReason),
-    /// The answer to `Autopilot`.
+    /// The response to `Autopilot`.
     Autopilot(AutopilotReport),
-    /// The answer to `RenewSession`; `None` if there is no such session.
+    /// The response to `RenewSession`; `None` if there is no such session.
     Session(Option<SessionEntry>),
-    /// The answer to `SaveSnapshot`: the server that holds the snapshot, and its id there.
+    /// The response to `SaveSnapshot`: the server that holds the snapshot, and its id there.
     Snapshot(SocketAddr, u64, SavedSnapshot),
-    /// The answer to `SnapshotChunk`; empty after the last one.
+    /// The response to `SnapshotChunk`; empty after the last one.
     SnapshotChunk(Bytes),
 }
 
-/// A reason in transit. The code is text, so that newer versions can send codes that this one does
-/// not know.
+/// The wire format of a readiness status. The reason code is a string, so that newer versions can
+/// send codes that this version does not know.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WireReason {
     /// The reason code.
     pub(crate) code: String,
-    /// One line with names.
+    /// A one-line explanation for the operator.
     pub(crate) line: String,
     /// The missing servers or sources.
     pub(crate) missing: Vec<String>,
@@ -206,7 +208,8 @@ impl From<Said> for WireReason {
 }
 
 impl From<WireReason> for Said {
-    /// An unknown code means that the cluster does not serve. The sender's own line is kept.
+    /// An unknown reason code is treated as `NoLeader`, and so as not ready. The sender's
+    /// explanation is kept.
     fn from(wire: WireReason) -> Self {
         Self {
             reason: wire.code.parse().unwrap_or(Reason::NoLeader),
@@ -232,7 +235,7 @@ pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, WireError> {
         })
 }
 
-/// Decodes a message. Its frame has limited its size.
+/// Decodes a message. The RPC layer has already enforced the size limit.
 pub(crate) fn decode<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, WireError> {
     postcard::from_bytes(payload).map_err(|error| WireError {
         why: error.to_string(),

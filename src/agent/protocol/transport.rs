@@ -20,9 +20,10 @@ use crate::types::RaftId;
 #[derive(Debug)]
 pub(crate) struct RpcTransport {
     pub(crate) pool: Pool,
-    /// The cluster that outgoing raft messages name, from the bootstrap record.
+    /// The cluster id and commit flag to attach to outgoing raft messages, from the bootstrap
+    /// record.
     pub(crate) speech: watch::Receiver<Option<Speech>>,
-    /// Decides which process's answers are accepted for each raft id.
+    /// Decides which process's responses are accepted for each raft id.
     pub(crate) lives: Lives,
 }
 

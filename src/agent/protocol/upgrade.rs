@@ -1,6 +1,6 @@
-//! Whether all servers can read a new command, while a cluster is upgraded one server at a time.
+//! Version checks for rolling upgrades, when some servers may not understand new commands yet.
 //!
-//! Every server of the raft configuration reads every log entry, and a program that does not know a
+//! Every server of the raft configuration reads every log entry, and a server that does not know a
 //! command cannot continue. So a new command is written only if all of them are new enough. Servers
 //! announce their version by gossip. For a failed server the last announced version counts, because
 //! it will come back and read the log. A server that gossip has never seen may have any version.
@@ -10,19 +10,19 @@ use crate::raft::PeerStatus;
 use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query};
 use crate::types::{Announcement, Member, MemberStatus, RaftId};
 
-/// The first version, major and minor, that can read every current command. The first new command
-/// after a release raises this number and the version in `Cargo.toml`.
+/// The oldest (major, minor) version that can read every current command. When adding the first new
+/// command after a release, raise both this value and the version in `Cargo.toml`.
 const READS_ALL_SINCE: (u64, u64) = (0, 2);
 
-/// The beginning of the error if a server is too old.
+/// Prefix of the error message returned when a server is too old.
 pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this yet";
 
-/// Whether every server of the raft configuration can read every command of this program.
+/// Whether every server of the raft configuration can read every command of this version.
 pub(crate) fn all_read_format(members: &[Member], peers: &[PeerStatus]) -> bool {
     behind(members, peers).is_empty()
 }
 
-/// Like [`all_read_format`], but says why not.
+/// Like [`all_read_format`], but returns an error that names the outdated servers.
 ///
 /// # Errors
 /// `Failed`, with the servers that have to be upgraded first.
@@ -36,7 +36,7 @@ pub(crate) fn check(members: &[Member], peers: &[PeerStatus]) -> Result<(), Node
     )))
 }
 
-/// Whether version 0.1 does not know this command.
+/// Whether this command was added after version 0.1.
 pub(crate) const fn is_new(command: &Command) -> bool {
     // This list contains what 0.1 knows. Do not add new commands.
     !matches!(
@@ -51,9 +51,9 @@ pub(crate) const fn is_new(command: &Command) -> bool {
     )
 }
 
-/// The query in a form that servers of version 0.1 understand, if one of the servers runs 0.1 and
-/// the query has such a form. Data that 0.1 lacks, such as locks, is missing in the answer until
-/// all servers are new.
+/// Translates a query for version 0.1. Returns `None` if no live server runs 0.1, or the query has
+/// no translation. Data that 0.1 lacks, such as locks, is missing from results until all servers
+/// are upgraded.
 pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
     if !has_older(members) {
         return None;
@@ -68,7 +68,7 @@ pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
     }
 }
 
-/// Whether a living server runs version 0.1.
+/// Whether a live server runs version 0.1.
 pub(crate) fn has_older(members: &[Member]) -> bool {
     let mut alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
     alive.any(is_older)
@@ -79,7 +79,8 @@ fn is_older(member: &Member) -> bool {
     is_server && version(&member.says.build).is_none_or(|version| version < READS_ALL_SINCE)
 }
 
-/// Converts the answer to a query of [`for_older`] into the answer to the original query.
+/// Converts the result of a query translated by [`for_older`] to the form that the original query
+/// expects.
 pub(crate) fn from_older(answer: Answer) -> Answer {
     let free = |entry| LockedEntry {
         entry,

@@ -1,4 +1,4 @@
-//! Answers requests from this server's own raft node and state, without asking other servers.
+//! Handles requests using this server's own raft node and state, without forwarding them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::raft::{Freshness, Raft, ReadError, ServerState, Status, WriteError};
 use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf, State};
 use crate::types::{NodeName, RaftId, SessionId};
 
-/// The requests that one server answers.
+/// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
 pub(crate) struct Local {
     raft: Raft,
@@ -38,9 +38,8 @@ pub(crate) struct Local {
 }
 
 impl Local {
-    /// Serves from a raft node. Gossip supplies the other servers, and the host the clock. Once
-    /// `stopping` is cancelled, waiting reads are handed back, so that the caller asks another
-    /// server.
+    /// Creates the handler. Once `stopping` is cancelled, blocking reads return `NotLeader`, so
+    /// that the sender retries on another server.
     pub(crate) fn new(
         raft: Raft,
         gossip: Gossip,
@@ -58,7 +57,7 @@ impl Local {
         }
     }
 
-    /// When sessions expire.
+    /// The session expiry timers.
     pub(crate) fn timers(&self) -> Arc<SessionTimers> {
         Arc::clone(&self.timers)
     }
@@ -96,9 +95,10 @@ impl Local {
         while self.leader() == from && changes.changed().await.is_ok() {}
     }
 
-    /// Answers what this server can answer, and `NotLeader` otherwise.
+    /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
     pub(crate) async fn answer(&self, request: &Request) -> Response {
-        // Large futures are boxed: every read would otherwise allocate and copy their space.
+        // Box the large futures. Otherwise they would inflate this future, which every read
+        // allocates and moves.
         match request {
             Request::Write(command) => Box::pin(self.write(command.clone())).await,
             Request::Read(read) => self.read(read).await,
@@ -136,8 +136,8 @@ impl Local {
         voters::remove(&self.raft, peer, word).await
     }
 
-    /// The record that an operator removed this server. While the server is still in the raft
-    /// configuration, there is none.
+    /// Looks up whether an operator removed the server `raft_id`. The removal is reported only once
+    /// that server is out of the raft configuration.
     fn removal(&self, raft_id: RaftId) -> Response {
         let is_in = self.raft.status().peer(raft_id).is_some();
         let state = self.raft.state();
@@ -145,7 +145,8 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    /// The error for commands that a leader refuses to write.
+    /// The response for a command that must not enter the log, because a server is too old to read
+    /// it or a lock delay applies. `None` if the command may be written.
     fn refusal(&self, command: &Command) -> Option<Response> {
         if !upgrade::is_new(command) {
             return None;
@@ -193,7 +194,8 @@ impl Local {
                     return response;
                 }
             }
-            // A server that never heard from a leader has no state, not even an old one.
+            // A server that has never heard from a leader has no state to serve, even for a stale
+            // read.
             None if self.raft.state_age().is_none() => return Response::NotLeader,
             None => {}
         }
@@ -217,7 +219,7 @@ impl Local {
         }
     }
 
-    /// The address of this server's own port.
+    /// This server's advertised RPC address.
     pub(crate) fn addr(&self) -> Option<SocketAddr> {
         self.gossip.own().server().map(|server| server.rpc_addr)
     }
@@ -260,8 +262,8 @@ impl Local {
     }
 
     async fn barrier(&self, barrier: Freshness) -> Result<(), Response> {
-        // Answer directly on a follower: raft would give the same answer, but only after a round
-        // trip to its task.
+        // Fast path for followers: raft would return the same error, but only after a round trip to
+        // its task.
         if self.raft.contact().state == ServerState::Follower {
             return Err(Response::NotLeader);
         }
@@ -270,8 +272,7 @@ impl Local {
             .await
             .map_err(|error| match error {
                 ReadError::NotLeader { .. } => Response::NotLeader,
-                // There may be a quorum again in a moment, or another leader. So the caller waits
-                // and asks again.
+                // Return a retryable error: quorum may be restored or a new leader elected shortly.
                 ReadError::NoQuorum => Response::Failed(NodeError::NoLeader),
                 error @ ReadError::Stopped { .. } => {
                     Response::Failed(NodeError::Failed(error.to_string()))
@@ -279,7 +280,7 @@ impl Local {
             })
     }
 
-    /// Repeats the read until its index exceeds the requested one, or the time is over.
+    /// Blocks until the query's index exceeds `min` or the wait time expires, then runs the query.
     async fn look(&self, read: &Read, min: u64) -> Found {
         let until = Instant::now() + read.wait;
         let watch = self.raft.watch(&read.query);
@@ -289,14 +290,14 @@ impl Local {
         self.find(read)
     }
 
-    /// This server's copy of the state, and how long ago it last heard the leader; `None` if it has
-    /// no state yet.
+    /// This server's copy of the state, and how long ago it last heard from the leader; `None` if
+    /// it has no state yet.
     pub(crate) fn state(&self) -> Option<(State, Duration)> {
         let age = self.raft.state_age()?;
         Some((self.raft.state(), age))
     }
 
-    /// The answer from this server's copy of the state.
+    /// Runs the query against this server's copy of the state.
     fn find(&self, read: &Read) -> Found {
         let (index, answer) = self.raft.query(&read.query);
         let contact = self.raft.contact();

@@ -1,9 +1,9 @@
-//! Sends a request to a server that can answer it, and holds it while there is none.
+//! Routes a request to a server that can handle it, retrying while no such server is available.
 //!
-//! A client uses the server that is first in [`Peers`]; a server uses the leader. While there is no
-//! leader, a request waits for `performance.rpc_hold_timeout` (7 s by default, as in Consul) and is
-//! tried again. A write whose result is unknown is never repeated: if it was done the first time,
-//! the repetition could undo a write that another client made in between.
+//! A client uses the first server in [`Peers`]; a server uses the leader. While there is no leader,
+//! a request is retried for up to `performance.rpc_hold_timeout` (7 s by default, as in Consul). A
+//! write with an unknown outcome is never retried: if the first attempt succeeded, the retry could
+//! overwrite another client's later write.
 
 pub(crate) mod local;
 pub(crate) mod session_timers;
@@ -29,16 +29,15 @@ use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
 use local::Local;
 
-/// Pause before the second attempt. It doubles up to [`PAUSE_MAX`], and ends early when the leader
-/// changes.
+/// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Longest pause between two attempts.
+/// Maximum backoff between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// After this time without an answer to a read, a client checks whether the server answers at all.
-/// The time doubles with each check. Chosen: few reads take so long, and together with the check it
-/// is less than half of the hold time.
+/// How long a client waits for the response to a read before probing whether the server is still
+/// responsive. The interval doubles after each probe. Few reads take this long, and this delay plus
+/// the probe is less than half of `rpc_hold_timeout`.
 const CHECK_FIRST: Duration = Duration::from_secs(1);
-/// Longest time between two checks: a blocking read may wait for minutes.
+/// Maximum interval between probes during a blocking read, which may last minutes.
 const CHECK_MAX: Duration = Duration::from_secs(30);
 
 /// Finds a server for requests of this agent, and for requests that other agents send here.
@@ -80,11 +79,11 @@ impl Router {
         }
     }
 
-    /// Gets the answer to a request, or says why there is none.
+    /// Routes a request and returns its typed result.
     ///
     /// # Errors
-    /// `NoServers`, at once, on a client that knows none. Otherwise the error of the last attempt,
-    /// when the hold time is over.
+    /// `NoServers` immediately if this client knows no server. Otherwise the error of the last
+    /// attempt, once `rpc_hold_timeout` has expired.
     pub(crate) async fn ask<T>(&self, call: Call<T>) -> Result<T, NodeError> {
         series::CLIENT_RPC.count();
         let response = self.forward(call.request).await;
@@ -122,14 +121,14 @@ impl Router {
         &self.pool
     }
 
-    /// Whether this agent is a server that is stopping. Its callers should ask another server.
+    /// Whether this agent is a server that is shutting down, so that requests should go to another
+    /// server.
     pub(crate) fn is_stopping(&self) -> bool {
         let local = self.local.as_ref();
         local.is_some_and(|local| local.stopping().is_cancelled())
     }
 
-    /// Waits for the pause, or until the leader differs from that of the last attempt, or the agent
-    /// stops.
+    /// Sleeps for `pause`. Returns early if the leader is no longer `leader`, or the agent stops.
     async fn wait(&self, pause: Duration, leader: Option<SocketAddr>) {
         let until = Instant::now() + pause;
         let changed = async {
@@ -168,7 +167,7 @@ impl Router {
         if request.is_change() {
             return sent.await;
         }
-        // Reads can be repeated, so do not wait for a server that hangs or is gone.
+        // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
         tokio::select! {
             tried = sent => tried,
             () = local.leader_changed(Some(leader)) => Try::Again(NodeError::NoLeader),
@@ -183,7 +182,7 @@ impl Router {
         let tried = if request.is_change() {
             sent.await
         } else {
-            // Reads can be repeated, so do not wait for a server that hangs or is gone.
+            // Reads are safe to retry, so abandon this attempt if the server hangs or is gone.
             tokio::select! {
                 tried = sent => tried,
                 () = self.gone(server.addr) => Try::Again(NodeError::NoLeader),
@@ -206,8 +205,8 @@ impl Router {
         }
     }
 
-    /// Returns once the server fails its probes. Gossip keeps a hanging process for longer than a
-    /// request may wait.
+    /// Returns once the server stops responding to probes. Gossip alone is too slow: a request
+    /// would time out before gossip detects a hung process.
     async fn silent(&self, server: Probe) {
         let mut pause = CHECK_FIRST;
         loop {
@@ -259,9 +258,9 @@ impl Router {
             Ok(payload) => payload,
             Err(error) => return Try::Fatal(NodeError::Failed(error.to_string())),
         };
-        // The receiver holds the request as long as this agent does. The extra time lets its error
-        // arrive before this agent gives up. Over two hops there is more extra time, so that the
-        // last server's error, the most precise one, arrives.
+        // The receiver retries for as long as this agent does. Wait slightly longer, so that its
+        // error arrives before the local timeout. A request that may be forwarded gets more slack,
+        // so that the last server's error, which is the most precise, can still arrive.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
         let patience = deadline.saturating_duration_since(Instant::now()) + slack;
         let answer = match self.pool.call(to, payload, patience).await {
@@ -275,8 +274,7 @@ impl Router {
     }
 }
 
-/// What an answer means for the request. If there is no leader, nothing was done and another
-/// attempt may succeed.
+/// Classifies a response. "No leader" is retryable, because the request was not executed.
 fn verdict(response: Response) -> Try {
     match response {
         Response::NotLeader | Response::Failed(NodeError::NoLeader) => {
@@ -287,7 +285,7 @@ fn verdict(response: Response) -> Try {
     }
 }
 
-/// Decides whether a request without an answer may be sent again.
+/// Decides whether a request may be retried after an RPC error.
 fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Try {
     let text = NodeError::Failed(format!("rpc error making call to {to}: {error}"));
     match (error.outcome(), request) {

@@ -1,8 +1,8 @@
-//! Ends sessions that are not renewed.
+//! Expires sessions that are not renewed.
 //!
-//! A session ends after twice its TTL without renewal, as in Consul, whose clients expect that. The
-//! leader keeps the times in memory. After a change of the leader each session gets its full time
-//! again, so that none ends too early.
+//! A session expires after twice its TTL without renewal, as Consul's clients expect. The leader
+//! keeps the deadlines in memory. A new leader restarts every timer, so that no session expires
+//! early.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -18,17 +18,17 @@ use crate::raft::Raft;
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::{Session, SessionId};
 
-/// After how many TTLs without renewal a session ends.
+/// A session expires after this multiple of its TTL without renewal.
 const LIVES: u32 = 2;
 
-/// Pause after a failed write, and between two walks over all sessions.
+/// Delay after a failed write, and minimum interval between scans of all sessions.
 const REST: Duration = Duration::from_secs(1);
 
-/// The end of each session that has a TTL.
+/// The expiry deadline of each session that has a TTL.
 #[derive(Debug, Default)]
 pub(crate) struct SessionTimers {
     ends: Mutex<Ends>,
-    /// Notified when a new time may be the earliest one.
+    /// Notified when a deadline is set, since it may now be the earliest.
     changed: Notify,
 }
 
@@ -62,7 +62,7 @@ impl SessionTimers {
         }
     }
 
-    /// The next session to end, if its time has come. Otherwise when to check again.
+    /// Returns an expired session, or else `Err` with the earliest deadline, if any.
     fn next(&self) -> Result<SessionId, Option<Instant>> {
         match lock(&self.ends).in_order.first() {
             Some((end, id)) if *end <= Instant::now() => Ok(*id),
@@ -75,7 +75,7 @@ impl SessionTimers {
     }
 }
 
-/// Ends sessions while this server leads.
+/// Expires sessions whenever this server is the leader.
 pub(crate) async fn run(
     raft: Raft,
     mut view: watch::Receiver<RaftView>,

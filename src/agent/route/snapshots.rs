@@ -1,7 +1,7 @@
 //! Snapshots that a server holds while an agent downloads them.
 //!
-//! An archive may be larger than a frame, so the agent fetches it in chunks from the server that
-//! took it. The archive is dropped after its last chunk, or when nobody fetches it any more.
+//! An archive may be larger than an RPC frame, so the agent fetches it in chunks from the server
+//! that took it. The archive is dropped after its last chunk, or when nobody fetches it any more.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,14 +13,16 @@ use tokio::time::timeout;
 
 use crate::http::NodeError;
 
-/// The size of one chunk in bytes. It equals a connection's limit of unsent bytes, so other answers
-/// are not delayed for long.
+/// Chunk size in bytes. It equals a connection's send buffer limit, so that other responses are not
+/// delayed for long.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The most archives at a time. Chosen: a backup job on each of seven servers, and an operator.
+/// Maximum number of archives held at once: enough for a backup job on each of seven servers, plus
+/// an operator.
 const ARCHIVES_MAX: usize = 8;
 
-/// How long an archive waits for the request for its next chunk. Chosen: enough for 17 KiB/s.
+/// An archive is dropped if its next chunk is not requested within this time. This allows downloads
+/// as slow as 17 KiB/s.
 const IDLE_MAX: Duration = Duration::from_mins(1);
 
 type Chunks = mpsc::Receiver<Result<Bytes, NodeError>>;
@@ -42,8 +44,8 @@ impl Default for Snapshots {
 }
 
 impl Snapshots {
-    /// Starts to pack an archive, and returns its id at once: packing a large state takes longer
-    /// than a request is held.
+    /// Starts building an archive in the background and returns its id immediately, because
+    /// compressing a large state takes longer than the request timeout.
     pub(crate) fn offer(
         self: &Arc<Self>,
         pack: impl FnOnce() -> std::io::Result<Vec<u8>> + Send + 'static,
@@ -67,7 +69,7 @@ impl Snapshots {
         Ok(id)
     }
 
-    /// The next chunk of an archive; an empty one at its end.
+    /// The next chunk of an archive. An empty chunk marks the end.
     pub(crate) async fn next(&self, id: u64) -> Result<Bytes, NodeError> {
         let gone = || NodeError::Failed("the server has dropped the snapshot; save again".into());
         let mut chunks = self.lock().remove(&id).ok_or_else(gone)?;
@@ -85,7 +87,8 @@ impl Snapshots {
     }
 }
 
-/// Sends chunks, and empty ones after the end, until the receiver is gone or idle.
+/// Sends the archive in chunks, followed by empty chunks, until the receiver is dropped or idle for
+/// too long.
 async fn hand_out(
     mut archive: Result<Bytes, NodeError>,
     sender: mpsc::Sender<Result<Bytes, NodeError>>,

@@ -1,8 +1,8 @@
 //! Operator commands that change the raft configuration on the leader: `remove-peer` and
-//! `transfer-leader`, with Consul's texts.
+//! `transfer-leader`, with Consul's error messages.
 //!
-//! Consul removes any server. Here the remaining servers must have a quorum, by
-//! [`may_go`](crate::autopilot::may_go): without one, the operator could not undo the removal.
+//! Unlike in Consul, a removal is refused unless the remaining servers have a quorum (see
+//! [`may_go`](crate::autopilot::may_go)). Without a quorum, the operator could not undo it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,13 +18,13 @@ use crate::types::RaftId;
 
 use crate::agent::protocol::Response;
 
-/// How long the voters may take to answer the leader before a removal. Chosen: a few heartbeats of
-/// the slowest setting.
+/// How long the leader waits for the voters to respond before a removal. This covers a few
+/// heartbeats at the slowest raft timing.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Removes a server from the raft configuration, and records the removal so that autopilot does not
 /// add the server again with the same disk. The record is written first: if this leader fails
-/// before it changes the configuration, the next one changes it.
+/// before it changes the configuration, the next leader completes the removal.
 pub(crate) async fn remove(
     raft: &Raft,
     name: &PeerName,
@@ -50,7 +50,8 @@ pub(crate) async fn remove(
         Err(error) => return failed(NodeError::Failed(error.to_string())),
     }
     match raft.remove(id).await {
-        // The leader's background task also acts on the record, and may have been faster.
+        // An error only matters if the server is still a peer: autopilot also acts on the removal
+        // record, and may have removed the server first.
         Err(error) if raft.status().peer(id).is_some() => failed(NodeError::Failed(format!(
             "{error}; the removal of {called} ({id}) is noted, and the leader makes it as soon as it can"
         ))),
@@ -68,7 +69,8 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         Ok(target) => target,
         Err(error) => return failed(error),
     };
-    // A server that has just become a voter may not have answered as one yet.
+    // Wait briefly for a heartbeat response from a possible target, because a newly promoted voter
+    // may not have sent one yet.
     if status.voters().count() > 1 {
         let mut watch = raft.watch_status();
         let answered = watch.wait_for(|now| {
@@ -117,8 +119,8 @@ fn not_found(name: &PeerName) -> NodeError {
     ))
 }
 
-/// The server with this name or id. After a disk was wiped, two raft nodes may have the same node
-/// id for a while; then only the raft id is unique.
+/// The server with this address, node id or raft id. After a disk was wiped, two raft nodes may
+/// have the same node id for a while; then only the raft id is unique.
 fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus>, NodeError> {
     let is_meant = |entry: &&PeerStatus| match name {
         PeerName::Id(id) => {
@@ -141,8 +143,8 @@ fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus
     }
 }
 
-/// Checks that the remaining servers have a quorum. Only answers from now on count: a server that
-/// answered a moment ago may have died since.
+/// Checks that the remaining servers have a quorum. Only responses received after this call count,
+/// because a server that responded earlier may have died since.
 async fn spared(raft: &Raft, goes: RaftId) -> Result<(), NodeError> {
     let asked = Instant::now();
     let mut status = raft.watch_status();
@@ -151,7 +153,8 @@ async fn spared(raft: &Raft, goes: RaftId) -> Result<(), NodeError> {
     check(&raft.status(), goes, asked.elapsed())
 }
 
-/// Counts the voters that answered within this time. A learner can always be removed.
+/// Checks that the voters that responded in the last `within` form a quorum without the server
+/// being removed. A learner can always be removed.
 fn check(status: &Status, goes: RaftId, within: Duration) -> Result<(), NodeError> {
     let voters: BTreeSet<RaftId> = status.voters().map(|voter| voter.id).collect();
     let answers = |voter: &&PeerStatus| {

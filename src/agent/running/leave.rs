@@ -1,5 +1,5 @@
-//! Leaving: the steps of an agent that leaves its cluster for good, and the conditions under which
-//! a server may not leave.
+//! Graceful leave: how an agent permanently leaves its cluster, and when a server must refuse to
+//! leave.
 //!
 //! Each step is reported while it happens, in `/v1/agent/why`, and at the end to the caller of
 //! `leave`.
@@ -26,20 +26,20 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// How long a leaving server waits to be removed from raft (as in Consul).
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Pause before a leaving leader tries again to hand leadership over. Chosen: a hanging voter comes
-/// back within seconds or not at all, and another attempt costs nothing.
+/// Delay before a leaving leader retries the leadership transfer. It is short because a stalled
+/// voter recovers within seconds or not at all, and retries are cheap.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// The last failed attempt to hand leadership over: its time and reason.
 type NotHandedOver = Option<(Instant, String)>;
 
 impl Parts {
-    /// Leaves: hands leadership over, tells all members, and waits to be removed from raft. Returns
-    /// one line for each step.
+    /// Leaves the cluster: transfers leadership, notifies all members, and waits to be removed from
+    /// raft. Returns one line describing each step.
     ///
     /// # Errors
-    /// Without `force`: the remaining voters would have no majority; nothing has happened then. Or
-    /// the server has left, but is still a voter.
+    /// Unless `force` is set, fails if the remaining voters would have no quorum (nothing is
+    /// changed), or if the server has left gossip but is still a voter.
     pub(crate) async fn leave(&self, force: bool) -> Result<Vec<String>, NodeError> {
         if !force {
             self.check_rest().await?;
@@ -69,7 +69,7 @@ impl Parts {
         )))
     }
 
-    /// Refuses the leave if the remaining servers would have no living majority.
+    /// Refuses the leave if the remaining servers would have no live majority.
     async fn check_rest(&self) -> Result<(), NodeError> {
         let Some(raft) = &self.raft else {
             return Ok(());
@@ -84,8 +84,8 @@ impl Parts {
         })
     }
 
-    /// The servers, with those marked as failed that gossip sees as alive but that do not answer.
-    /// Gossip keeps a hanging process for ten seconds, and does not notice a closed server port.
+    /// Probes the servers that gossip considers alive, and marks the unresponsive ones as failed.
+    /// Gossip takes ten seconds to detect a hung process, and does not notice a closed server port.
     async fn answering(&self, servers: Vec<Server>, own: RaftId) -> Vec<Server> {
         let now = self.peers.now();
         let asked = servers.into_iter().map(|mut server| async move {
@@ -98,8 +98,8 @@ impl Parts {
         join_all(asked).await
     }
 
-    /// Hands leadership over, if this server leads. After a failure it pauses before the next
-    /// attempt. Each reason is logged once.
+    /// Transfers leadership if this server is the leader. Does nothing shortly after a failed
+    /// attempt. A repeated error is logged only once.
     async fn hand_over(&self, raft: &Raft, failed: &mut NotHandedOver) {
         if !raft.status().is_leader() || raft.status().voters().count() < 2 {
             return;
@@ -127,8 +127,8 @@ impl Parts {
         }
     }
 
-    /// The next leader: of the voters that stay and answer, the one with the longest log. `None` if
-    /// all other voters are leaving too; then any of them will do.
+    /// Picks the next leader: the responsive voter with the longest log that is not leaving. `None`
+    /// if there is no such voter, in which case any voter will do.
     fn heir(&self, status: &Status) -> Option<RaftId> {
         let servers = servers(&self.gossip.members());
         let stays = |peer: &&Peer| {
@@ -151,9 +151,9 @@ impl Parts {
         }
     }
 
-    /// Waits for a moment until the leader has removed this server from raft, so that the quorum of
-    /// the remaining servers does not count it. Returns whether it was removed, or no server
-    /// remains. It asks the leader, because a removed server is not told.
+    /// Waits briefly for the leader to remove this server from raft, so that it no longer counts
+    /// towards the quorum. Returns true if it was removed or is the last voter. This polls the
+    /// leader, because raft does not notify a removed server.
     async fn wait_until_removed(&self, mut failed: NotHandedOver) -> bool {
         let Some(raft) = &self.raft else { return true };
         let own = raft.status().id;

@@ -1,4 +1,5 @@
-//! The modules of a running agent, and actions that concern several of them: join by hand, stop.
+//! The components of a running agent, and operations that span several of them, such as a manual
+//! join or shutdown.
 
 pub(crate) mod leave;
 pub(crate) mod register;
@@ -54,7 +55,7 @@ pub(crate) struct Parts {
     /// The current settings. A reload changes some of them, while `config` stays as it was at the
     /// start.
     pub(crate) settings: Arc<Settings>,
-    /// Why the agent does not serve.
+    /// Whether the agent is ready, and if not, why.
     pub(crate) why: Why,
     /// What is known about the other servers.
     pub(crate) peers: Arc<Peers>,
@@ -70,8 +71,9 @@ impl Parts {
         self.host.now_ms()
     }
 
-    /// The state of the bootstrap in one word. It is derived from the agent's reason, so that the
-    /// two cannot contradict each other. A client that no conflict keeps out says `client`.
+    /// The bootstrap state as a reason code, for `quorate info`. It is derived from the agent's
+    /// readiness status, so that the two cannot disagree. A client reports `client`, unless a
+    /// conflict keeps it from joining.
     pub(crate) fn founding_state(&self) -> String {
         let conflict =
             conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
@@ -133,7 +135,7 @@ pub(crate) fn handed_over(is_settled: bool) {
     }
 }
 
-/// Addresses, in the form of Consul's log.
+/// Formats addresses as Consul's log does.
 pub(crate) fn listed(addresses: &[SocketAddr]) -> String {
     let texts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
     format!("[{}]", texts.join(", "))

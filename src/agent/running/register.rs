@@ -34,7 +34,7 @@ const LOOK_WITHIN: Duration = Duration::from_mins(5);
 /// with the catalogue at a random moment within this time, as in Consul.
 const NEWS_WITHIN: Duration = Duration::from_secs(3);
 
-/// The catalogue, as this agent reaches it.
+/// Access to the catalogue through this agent's router.
 #[derive(Debug)]
 pub(crate) struct AgentCatalogue {
     router: Arc<Router>,
@@ -65,7 +65,7 @@ impl AgentCatalogue {
         record(&self.gossip.own(), &self.settings.borrow().node_meta)
     }
 
-    /// An agent that is leaving must not add itself again.
+    /// Whether this agent is leaving or has left, in which case it must not register itself again.
     fn is_leaving(&self) -> bool {
         let own = self.gossip.own().node_id;
         let members = self.gossip.members();
@@ -131,8 +131,9 @@ impl Catalogue for AgentCatalogue {
         newer_than: Option<u64>,
     ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
         async move {
-            // A server that has just started learns the versions of the others only while it asks.
-            // An older leader would refuse this query for the whole hold time.
+            // Abort the query as soon as gossip shows an older server, which a newly started agent
+            // may learn only while the query is in flight. An older leader would keep rejecting the
+            // query until `rpc_hold_timeout` expires.
             let mut members = self.gossip.watch();
             let older = members
                 .wait_for(|members| upgrade::has_older(members))
@@ -177,8 +178,8 @@ impl Catalogue for AgentCatalogue {
     }
 }
 
-/// Tells `services` when to compare with the catalogue again, and passes on service definitions
-/// after a reload.
+/// Triggers a catalogue sync when the servers, the leader or the settings change, and passes
+/// reloaded service definitions to `services`.
 pub(crate) async fn tell_news(
     services: Services,
     router: Arc<Router>,
@@ -236,8 +237,7 @@ fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
     }
 }
 
-/// This agent's node with everything that the catalogue shows. `tagged` are addresses beside the
-/// advertised one.
+/// This agent's full catalogue entry. `tagged` holds addresses in addition to the advertised one.
 fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInfo {
     let entry = NodeEntry {
         record,
@@ -249,7 +249,7 @@ fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInf
     info
 }
 
-/// This agent's node at the start.
+/// This agent's catalogue entry at startup.
 pub(crate) fn own_node(gossip: &Gossip, config: &Config) -> NodeInfo {
     let record = record(&gossip.own(), &config.node_meta);
     tagged_node(record, &config.tagged_addresses)

@@ -1,7 +1,7 @@
 //! Reloads the settings without a restart, as far as possible.
 //!
-//! A configuration with mistakes changes nothing. Settings that need a restart are named in the
-//! log; Consul ignores them silently.
+//! An invalid configuration changes nothing. Settings that need a restart are named in the log;
+//! Consul ignores them silently.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use crate::config::{Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::gossip::{Gossip, Keys};
 use crate::tls::Tls;
 
-/// How a running agent reads its settings again, and where the log level is set.
+/// The callbacks that a running agent uses to reload its configuration and change the log level.
 pub struct Reload {
-    /// Reads all sources of settings again. The error names every mistake.
+    /// Reads all configuration sources again. The error lists every problem found.
     pub load: Box<dyn Fn() -> Result<Config, String> + Send + Sync>,
     /// Sets the log level.
     pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
@@ -29,8 +29,8 @@ impl fmt::Debug for Reload {
     }
 }
 
-/// How many reload requests may wait. Requests that arrive during a reload are answered together by
-/// the next one. Chosen: somewhat more than the connections to the API that one address may have.
+/// Maximum number of queued reload requests, slightly above the limit on API connections per client
+/// address. Requests that arrive during a reload share the next reload.
 pub(crate) const WISHES_MAX: usize = 256;
 
 /// A reload request, with the channel for its result.
@@ -72,7 +72,7 @@ impl Settings {
         Arc::clone(&self.now.borrow())
     }
 
-    /// Reports changes of the settings.
+    /// Subscribes to changes of the settings.
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<Config>> {
         self.now.subscribe()
     }
@@ -80,8 +80,8 @@ impl Settings {
     /// Requests a reload and waits for its result.
     ///
     /// # Errors
-    /// Every mistake in the settings; or too many requests are waiting; or this agent was embedded
-    /// without a way to reload.
+    /// If the settings are invalid, too many requests are queued, or the program that embeds this
+    /// agent does not support reloading.
     pub(crate) async fn wish(&self) -> Result<(), String> {
         let (done, told) = oneshot::channel();
         let nobody = || "this agent was started by a program that does not reload".to_owned();
@@ -96,7 +96,7 @@ impl Settings {
     /// always read again, even if their settings have not changed.
     ///
     /// # Errors
-    /// Every mistake in the settings, or the file that cannot be used. Nothing is applied then.
+    /// If the settings are invalid or a file cannot be used. Nothing is applied then.
     pub(crate) fn reload(&self, reload: &Reload) -> Result<(), String> {
         let (next, keys) = self.read(reload).inspect_err(|mistakes| {
             error!(target: "agent", error = mistakes, "settings not reloaded, the old ones stay");

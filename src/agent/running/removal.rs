@@ -1,7 +1,7 @@
 //! Stops a server that an operator has removed from its cluster.
 //!
-//! A removed server is not told, because raft no longer talks to it. It hears no leader and
-//! therefore probes the other servers, which know of the removal from the replicated state.
+//! Raft does not notify a removed server; it just stops replicating to it. Having lost its leader,
+//! the server probes the other servers, which find the removal in the replicated state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use super::Parts;
 use crate::agent::common::{End, chain};
 use crate::agent::server::removed::{RECORD, Verdict, as_said};
 
-/// How long a removed server still answers requests, so that probes see the reason. Chosen: probes
-/// usually come every second.
+/// How long a removed server keeps handling requests, so that health probes see why it is stopping.
+/// Probes usually arrive every second.
 const SHOWN_FOR: Duration = Duration::from_secs(1);
 
 /// Runs until this server finds out that it was removed.
@@ -26,8 +26,8 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     }
 }
 
-/// Shows the reason first, while the API still answers. Then writes the record, and leaves gossip,
-/// so that the others do not see a failed server.
+/// Publishes the removal while the API is still up, records it on disk, and then leaves gossip, so
+/// that other members do not consider this server failed.
 async fn stop(parts: &Parts, verdict: Verdict) {
     let why = verdict.prose(&parts.dir);
     parts.why.remove(as_said(&why)).await;

@@ -11,7 +11,7 @@ use crate::datadir::{DataDir, DataDirError};
 use crate::host::Host;
 use crate::services::{FileChange, Keeper, Rules};
 
-/// Stores what was registered over the API.
+/// Persists the services and checks that were registered through the API.
 #[derive(Debug)]
 pub(crate) struct DirKeeper {
     pub(crate) dir: DataDir,

@@ -10,7 +10,7 @@ use crate::agent::common::raft_view::RaftView;
 use crate::raft::Raft;
 use crate::types::Member;
 
-/// Passes on the addresses that living servers announce by gossip, and passes them on again when
+/// Passes on the addresses that live servers announce by gossip, and passes them on again when
 /// raft's configuration changes: raft ignores the address of a server that is not in its
 /// configuration yet.
 pub(crate) async fn run(

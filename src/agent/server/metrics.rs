@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::raft::{Raft, ServerState, Status};
 use crate::telemetry::series;
 
-/// How often the status is sampled. Following every change would cost time with each write; a
-/// new term shows an election that began and ended in between.
+/// How often raft's status is sampled. Watching every change would add overhead to each write. An
+/// election between two samples still shows as a new term.
 const EVERY: Duration = Duration::from_millis(500);
 
 /// Runs until raft has stopped.

@@ -1,9 +1,9 @@
-//! Limits how long a server may be away: a server that missed too much does not return with its old
-//! data.
+//! Enforces `server_rejoin_age_max`: a server that was offline for too long may not rejoin with its
+//! old data.
 //!
 //! Its data may be the only copy, for example if it is the only server or if all servers were off.
-//! So a server that votes alone always starts, and the error tells the operator to remove data only
-//! if the other servers have it.
+//! So a sole voter always starts, and the error tells the operator to remove data only if the other
+//! servers have it.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -24,16 +24,16 @@ const RECORD: &str = "last-seen";
 
 /// How often a running server updates the record (as in Consul).
 const NOTE_EVERY: Duration = Duration::from_hours(1);
-/// How often the server checks whether the system clock was changed. If the power fails within this
-/// time after a machine without a clock battery got the correct time, the record looks too old at
-/// the next start.
+/// How often the server checks for a jump of the system clock. A machine without a clock battery
+/// jumps forward when it syncs its time. If it loses power before the next check, the stored
+/// timestamp looks too old at the next start.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// If wall clock and monotonic clock differ by more than this, the wall clock was changed. Chosen:
-/// clocks do not drift so far in an hour, and one minute does not matter for the age of a server.
+/// If wall clock and monotonic clock differ by more than this, the wall clock was changed. Clocks
+/// do not drift this far in an hour, and one minute does not matter for the age of a server.
 const SET_BY: Duration = Duration::from_mins(1);
 
 /// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
-/// back, or if the record is missing, as in data directories of older versions. Blocks.
+/// back, or if the record is missing, as in data directories of older versions. Does blocking I/O.
 pub(crate) fn check(
     dir: &DataDir,
     own: RaftId,
@@ -52,14 +52,14 @@ pub(crate) fn check(
     })
 }
 
-/// Whether this server is the only voter, so that it cannot have missed anything. If its raft data
-/// cannot be read, the answer is no; opening them later reports the error.
+/// Whether this server is the only voter, so that it cannot have missed anything. Returns false if
+/// the raft data cannot be read.
 fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
     let stored = dir.path().map(|path| offline::look(path, own));
     stored.is_some_and(|stored| stored.is_ok_and(|stored| stored.voters() == BTreeSet::from([own])))
 }
 
-/// Updates the record now, every hour, and whenever the system clock was changed.
+/// Updates the stored timestamp now, every hour, and whenever the system clock was changed.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(dir: DataDir, host: Arc<dyn Host>) {
     loop {
@@ -75,7 +75,7 @@ pub(crate) async fn run(dir: DataDir, host: Arc<dyn Host>) {
     }
 }
 
-/// Writes the given time into the record.
+/// Stores `now_ms` as the time at which this server was last running.
 pub(crate) async fn note(dir: &DataDir, now_ms: u64) {
     if let Err(error) = dir.work(move |dir| dir.store(RECORD, &now_ms)).await {
         warn!(target: "agent.server", error = %chain(&error), "cannot record that this server is running");

@@ -41,7 +41,7 @@ impl Verdict {
     }
 }
 
-/// Refuses to start a removed server. Blocks.
+/// Refuses to start a removed server. Does blocking I/O.
 ///
 /// # Errors
 /// `Removed`, or the record cannot be read.
@@ -53,7 +53,8 @@ pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
     }
 }
 
-/// The removal as a reason. Its line does not repeat the code.
+/// Converts the removal message to a readiness status, dropping the `removed: ` prefix that would
+/// repeat the reason code.
 pub(crate) fn as_said(prose: &str) -> Said {
     let line = prose.strip_prefix("removed: ").unwrap_or(prose);
     Said {

@@ -1,4 +1,4 @@
-//! Collects the facts from which the reason is chosen.
+//! Collects the facts that determine whether the agent is ready, and if not, why.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,8 +21,8 @@ use crate::tls::Tls;
 use crate::types::{Member, MemberStatus, NodeId};
 use crate::why::{Facts, Said, Voter};
 
-/// How long messages with another gossip key are reported. Chosen: an agent that looks for others
-/// tries again within the longest interval, 30 s by default.
+/// How long a gossip key mismatch is reported after it last happened. A joining agent retries
+/// within the maximum retry interval, 30 s by default.
 const KEY_NEWS: Duration = Duration::from_secs(40);
 
 /// Where the facts come from.
@@ -41,7 +41,7 @@ pub(crate) struct Inputs {
     pub(crate) host: Arc<dyn Host>,
 }
 
-/// Collects the facts. Remembers what can only be seen by comparing two moments.
+/// Collects the readiness facts, and keeps the state needed to detect changes between two calls.
 #[derive(Debug)]
 pub(super) struct Gatherer {
     own: NodeId,
@@ -111,7 +111,7 @@ impl Gatherer {
     }
 
     /// Whether this server has applied everything that was committed when it learned of its leader.
-    /// Later entries do not count, because there are always some on their way.
+    /// Later entries do not count, because a busy cluster always has entries in flight.
     fn is_caught_up(&mut self, status: &Status) -> bool {
         if status.leader.is_none() {
             self.goal = None;
@@ -137,7 +137,8 @@ impl Gatherer {
     }
 }
 
-/// Why this server hears no leader, if others have one that cannot connect to it.
+/// Explains a missing leader when other servers do have a leader, but that leader cannot connect to
+/// this server.
 fn cut_off(inputs: &Inputs) -> Option<Said> {
     let leaders = inputs.peers.table(|table, now| table.unheard_leaders(now));
     if leaders.is_empty() {

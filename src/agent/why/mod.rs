@@ -1,8 +1,8 @@
-//! Finds out continuously why the agent does not serve, by the rules of [`why`](crate::why). Logs
-//! one line when the reason changes, and makes the reason available to the rest of the agent.
+//! Continuously determines whether the agent is ready, and if not, why, using the rules in
+//! [`why`](crate::why). Logs each change of this reason and publishes it to the rest of the agent.
 //!
-//! This module decides nothing. It adds the time since when the reason has applied, and whether
-//! this loop is still running.
+//! This module also tracks how long the reason has applied, and whether its own loop is still
+//! running, which serves as the agent's liveness check.
 
 mod facts;
 mod peers;
@@ -27,21 +27,21 @@ use facts::Gatherer;
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
 
-/// How often the facts that report no event are checked while the agent is not ready. Chosen:
-/// health checks and the service manager must learn of a change well within a second.
+/// Polling interval while the agent is not ready, for inputs that send no change notification.
+/// Health checks and the service manager must learn of a change well within a second.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How often the facts are checked while the agent is ready. Then every change is an event, except
-/// that the leader's port has been silent for too long.
+/// Polling interval while the agent is ready. Only an unresponsive leader port needs polling then;
+/// every other change sends a notification.
 const LOOK_EVERY_READY: Duration = Duration::from_secs(1);
-/// How long one turn of the loop may take before the agent counts as not live. Chosen: a busy
-/// machine delays a turn by one or two seconds, a hang by far more.
+/// The liveness check fails if the readiness loop has not run for this long. A busy machine delays
+/// an iteration by one or two seconds, a hang by far more.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Least time between two log lines with the same code and another text. A new code is logged at
-/// once.
+/// Minimum interval between log lines that have the same reason code but different details. A new
+/// code is logged immediately.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// What is currently reported.
+/// The published readiness status, and when its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Shown {
     said: Said,
@@ -50,7 +50,8 @@ pub(crate) struct Shown {
     is_formed: bool,
 }
 
-/// Answers why the agent does not serve. Clones share the answer.
+/// A handle to the agent's readiness status: whether it is ready, and if not, why. Clones share the
+/// status.
 #[derive(Debug, Clone)]
 pub(crate) struct Why {
     shown: watch::Receiver<Shown>,
@@ -62,7 +63,7 @@ pub(crate) struct Why {
     removed: Arc<watch::Sender<Option<Said>>>,
 }
 
-/// The sending side, for the loop that finds the reason.
+/// The sending side of [`Why`], owned by the readiness loop.
 #[derive(Debug)]
 pub(crate) struct Teller {
     shown: watch::Sender<Shown>,
@@ -72,7 +73,7 @@ pub(crate) struct Teller {
 }
 
 impl Why {
-    /// Starts without a reason. `now_ms` is the host's clock.
+    /// Starts with the reason `Starting`. `now_ms` is the current wall-clock time.
     pub(crate) fn new(sights: watch::Receiver<Vec<Sight>>, now_ms: u64) -> (Self, Teller) {
         let (shown, seen) = watch::channel(Shown {
             said: Said::plain(Reason::Starting),
@@ -106,8 +107,8 @@ impl Why {
         });
     }
 
-    /// Reports that this server was removed from its cluster. Returns once the API shows it, or if
-    /// the loop hangs.
+    /// Reports that this server was removed from its cluster. Waits until the API shows the
+    /// removal, with a timeout in case the readiness loop hangs.
     pub(crate) async fn remove(&self, said: Said) {
         self.removed.send_replace(Some(said));
         let mut shown = self.shown.clone();
@@ -115,7 +116,7 @@ impl Why {
         let _told_or_hung = timeout(LIVE_WITHIN, told).await;
     }
 
-    /// Adds a step of the leave or stop.
+    /// Records a progress message of the leave or shutdown.
     pub(crate) fn tell(&self, stage: String) {
         self.leaving
             .send_modify(|stages| stages.get_or_insert_default().push(stage));
@@ -126,7 +127,7 @@ impl Why {
         self.leaving.borrow().clone().unwrap_or_default()
     }
 
-    /// The reason and the state of each source.
+    /// The readiness status and the state of each join source.
     pub(crate) fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
@@ -139,12 +140,12 @@ impl Why {
         }
     }
 
-    /// The last answer of each source.
+    /// The last successful lookup of each join source.
     pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
         self.sights.borrow().iter().map(Sight::listing).collect()
     }
 
-    /// Returns when the reason, its text or the state of a source differs from now.
+    /// Resolves at the next change of the readiness status or of a join source's state.
     pub(crate) fn news(&self) -> impl Future<Output = ()> + use<> {
         let (mut shown, mut sights) = (self.shown.clone(), self.sights.clone());
         shown.mark_unchanged();
@@ -158,12 +159,12 @@ impl Why {
         }
     }
 
-    /// The reason in words.
+    /// The current reason code and its explanation.
     pub(crate) fn said(&self) -> Said {
         self.shown.borrow().said.clone()
     }
 
-    /// Whether the loop has run recently.
+    /// Whether the readiness loop has run recently.
     pub(crate) fn is_live(&self) -> bool {
         self.pulse.borrow().elapsed() < LIVE_WITHIN
     }
@@ -219,8 +220,8 @@ impl Teller {
         });
     }
 
-    /// Whether to log this reason now, which also marks it as logged. A new code is logged at once;
-    /// a new text for the same code only now and then.
+    /// Whether to log this status now; if so, it is recorded as logged. A new reason code is logged
+    /// immediately, while new details for the same code are rate limited.
     fn is_line(&self, said: &Said) -> bool {
         let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {
@@ -245,7 +246,7 @@ fn log(said: &Said) {
     }
 }
 
-/// Events that may change the reason.
+/// Events that may change the readiness status.
 struct Events {
     members: watch::Receiver<Arc<[crate::types::Member]>>,
     sights: watch::Receiver<Vec<Sight>>,

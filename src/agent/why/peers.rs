@@ -1,4 +1,4 @@
-//! Reasons that follow from the table of peers.
+//! Readiness messages derived from probing other servers.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use crate::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
 use crate::types::{MemberStatus, Reason};
 use crate::why::{Said, ServerWord};
 
-/// Other servers have a leader, and it cannot connect to this server's port.
+/// The message when other servers have a leader that cannot connect to this server's port.
 pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Said {
     let told: Vec<String> = leaders
         .iter()
@@ -28,7 +28,8 @@ pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Sai
     }
 }
 
-/// This server hears the leader, but cannot connect to the leader's port.
+/// The message when this server receives the leader's heartbeats but cannot connect to the leader's
+/// port.
 pub(super) fn leader_unreached(leader: &Leader) -> Said {
     let Leader { name, addr, .. } = leader;
     Said {
@@ -43,7 +44,7 @@ pub(super) fn leader_unreached(leader: &Leader) -> Said {
     }
 }
 
-/// The current reason of every server. `own` is this agent's, if it is a server.
+/// Probes every server for its readiness status. `own` is this agent's status, if it is a server.
 pub(crate) async fn of_servers(
     peers: &Peers,
     gossip: &Gossip,

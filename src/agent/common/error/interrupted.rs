@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::recover::RecoverError;
 use crate::agent::common::chain;
 
-/// A recovery that failed before its end.
+/// A recovery that failed before it completed.
 #[derive(Debug)]
 pub struct BrokenOff {
     /// The error.
@@ -22,22 +22,24 @@ pub enum Left {
     Nothing,
     /// The state that an earlier interrupted recovery left, unchanged.
     Earlier,
-    /// The old cluster, and a record that requests the recovery.
+    /// The old cluster, plus the file `recovery.record`, which makes the next start run the
+    /// recovery.
     Begun {
-        /// The record, and `peers.json` if that file requested the recovery.
+        /// The files that trigger the recovery: `recovery.record`, and `peers.json` if it was used.
         asking: Vec<PathBuf>,
     },
-    /// A mixture of the old cluster and the new one, and the record.
+    /// A mixture of the old cluster and the new one, and the file `recovery.record`.
     Half {
-        /// The folder with the backup of the old cluster.
+        /// The directory with the backup of the old cluster.
         backup: PathBuf,
     },
-    /// The new cluster, and the record.
+    /// The new cluster. Only the removal of the file `recovery.record` is outstanding.
     Noted {
-        /// The record.
+        /// The path of `recovery.record`.
         record: PathBuf,
     },
-    /// The new cluster. Only a power failure at this moment could bring the record back.
+    /// The new cluster. `recovery.record` is removed, but could reappear if the power fails right
+    /// now.
     Done,
 }
 
@@ -74,7 +76,7 @@ impl fmt::Display for Left {
     }
 }
 
-/// The error, what it leaves and what to do, on one line.
+/// Formats the error, the state left on disk and advice for the operator on one line.
 impl fmt::Display for BrokenOff {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}; {}", chain(&*self.error), self.left)

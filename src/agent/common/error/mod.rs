@@ -1,4 +1,4 @@
-//! Why an agent does not start, and why it ends.
+//! Startup errors and exit reasons of an agent.
 
 pub(crate) mod interrupted;
 pub(crate) mod recover;
@@ -13,14 +13,14 @@ use crate::raft::RaftError;
 use crate::rpc::RpcError;
 use crate::tls::TlsError;
 
-/// Why an agent ended without being stopped.
+/// Why an agent exited on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum End {
     /// The agent left the cluster, as an operator asked.
     Left,
-    /// The bootstrap proposal that the agent had promised to has failed. Start it again with the
-    /// same configuration: it deletes the raft state of that proposal and is blank again.
+    /// The bootstrap proposal that this server had accepted has failed. Start the agent again with
+    /// the same configuration: it then deletes the proposal's raft state and belongs to no cluster.
     Restart,
     /// A part of the agent failed; the text says which part and why.
     Failed(String),
@@ -56,7 +56,8 @@ pub enum AgentError {
     /// An operator removed this server from its cluster; the text says when, and what to do.
     #[error("{0}")]
     Removed(String),
-    /// The server was away for longer than `server_rejoin_age_max`. The text begins like Consul's.
+    /// The server was offline for longer than `server_rejoin_age_max`. The message starts with
+    /// Consul's wording.
     #[error(
         "refusing to rejoin cluster because server has been offline for more than the configured \
          server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the setting \
@@ -142,7 +143,7 @@ pub enum AgentError {
     /// An operation failed on some other file that the agent needs.
     #[error("{what}: {source}")]
     File {
-        /// Operation and file.
+        /// The failed operation and the file it concerned.
         what: String,
         /// The system's error.
         source: std::io::Error,

@@ -58,13 +58,13 @@ pub enum RecoverError {
     /// The raft log or a snapshot cannot be read or written.
     #[error(transparent)]
     Raft(OfflineError),
-    /// An earlier recovery is still unfinished.
+    /// A recovery failed partway through.
     #[error(transparent)]
     BrokenOff(#[from] BrokenOff),
     /// An operation on another file or directory failed.
     #[error("{operation} {}", path.display())]
     File {
-        /// The operation: a verb.
+        /// The failed operation, such as "copy" or "rename".
         operation: &'static str,
         /// The file or directory.
         path: PathBuf,
@@ -77,7 +77,7 @@ pub enum RecoverError {
         /// What is wrong, and what to write instead.
         why: String,
     },
-    /// `peers.json` on a server without data. The text is Consul's.
+    /// `peers.json` was found on a server without raft state. The message matches Consul's.
     #[error(
         "recovery failed: refused to recover cluster with no initial state, this is probably an \
          operator error"

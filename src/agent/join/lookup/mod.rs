@@ -21,14 +21,13 @@ use crate::types::Address;
 use crate::why::Gap;
 use rate_limit::Paced;
 
-/// How many names are looked up at the same time. Chosen: the name server of a small network can
-/// handle this many.
+/// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
-/// Time limit for one name, so that time is left for the addresses that are known. Chosen: two
-/// attempts at a silent name server, and some reserve.
+/// Timeout for resolving one name, so that time remains to join the addresses already known. It
+/// covers two attempts at an unresponsive name server, plus a margin.
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
-/// The answer of a source, before names in it are resolved.
+/// The hosts and ports that a source lists, before DNS resolution.
 pub(crate) type Text = BTreeSet<(Host, Option<u16>)>;
 
 /// Resolves sources. Clones share their state.
@@ -36,7 +35,8 @@ pub(crate) type Text = BTreeSet<(Host, Option<u16>)>;
 pub(crate) struct Lookup {
     io: Arc<Io>,
     paced: Paced,
-    /// The provider decisions that were already logged, so that each is logged only once.
+    /// Settings that providers detected automatically and that were already logged, so that each is
+    /// logged only once.
     told: Arc<Mutex<BTreeSet<String>>>,
     /// The port for addresses without one: this agent's own gossip port, as in Consul.
     default_port: u16,
@@ -51,20 +51,20 @@ pub(crate) enum Source {
     Query(Box<Query>),
 }
 
-/// The answer of a source.
+/// The result of looking up a join source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Listed {
-    /// The addresses, sorted and once each.
+    /// The addresses, sorted and deduplicated.
     pub(crate) addresses: Vec<SocketAddr>,
-    /// Whether every part could be read.
+    /// Whether every part of the lookup succeeded.
     pub(crate) is_complete: bool,
-    /// Parts that could not be read.
+    /// The parts of the lookup that failed, such as one DNS name.
     pub(crate) gaps: Vec<Gap>,
-    /// How long the answer stays valid, if the source says so.
+    /// How long the result stays valid, if the source provides a TTL.
     pub(crate) fresh_for: Option<Duration>,
-    /// The answer before names were resolved.
+    /// The listed hosts and ports before DNS resolution.
     pub(crate) text: Text,
-    /// Why there is no address, if there is none.
+    /// The explanation for an empty result.
     pub(crate) why_empty: Option<String>,
 }
 
@@ -75,9 +75,10 @@ pub(crate) struct Unresolved {
     pub(crate) reason: String,
     /// The kind of error.
     pub(crate) kind: Kind,
-    /// Whether and when to ask again.
+    /// Whether and when to retry.
     pub(crate) retry: Retry,
-    /// The name servers answered that the name does not exist, which may change at any moment.
+    /// Whether DNS reported that the name does not exist or has no address, which may change at any
+    /// moment.
     pub(crate) is_absent: bool,
 }
 
@@ -91,7 +92,7 @@ impl std::fmt::Display for Source {
 }
 
 impl Source {
-    /// How expensive it is to ask this source.
+    /// How expensive it is to query this source.
     pub(crate) fn cost(&self) -> Cost {
         match self {
             Self::Address(_) => Cost::Light,
@@ -102,7 +103,7 @@ impl Source {
         }
     }
 
-    /// The query, if its answer depends on files of this machine.
+    /// The provider query, if it reads local files.
     pub(crate) fn of_files(&self) -> Option<&Query> {
         match self {
             Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
@@ -122,7 +123,8 @@ impl Lookup {
         }
     }
 
-    /// Logs what a provider decided by itself, so that an operator can see and copy it.
+    /// Logs the settings that a provider detected automatically, so that an operator can check them
+    /// or copy them into the configuration.
     fn tell(&self, query: &Query, notes: &Notes) {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         for step in notes.steps() {
@@ -132,8 +134,8 @@ impl Lookup {
         }
     }
 
-    /// Asks a source once. `agents` is the number of agents that share the quota of its API. A
-    /// source that may not be asked again yet returns its last answer.
+    /// Looks up a source once. `agents` is the number of agents that share the quota of its API.
+    /// While the source is rate limited, its cached result is returned.
     pub(crate) async fn source(
         &self,
         source: &Source,
@@ -157,18 +159,18 @@ impl Lookup {
         }
     }
 
-    /// Allows sources that refused the credentials to be asked again at once.
+    /// Lifts the rate limit of sources that rejected the credentials.
     pub(crate) fn forget_refusals(&self) {
         self.paced.forget_refusals();
     }
 
-    /// The answer of a query without resolving names; `None` after an error.
+    /// The hosts and ports that a query lists, without DNS resolution; `None` on error.
     pub(crate) async fn text(&self, query: &Query) -> Option<Text> {
         let answer = quorate_providers::resolve(query, &self.io).await.ok()?;
         Some(text(&answer))
     }
 
-    /// All addresses behind one configured address.
+    /// Resolves one configured IP address or DNS name to socket addresses.
     pub(crate) async fn address(&self, address: &Address) -> Result<Listed, Unresolved> {
         let port = address.port().unwrap_or(self.default_port);
         if let Some(addr) = address.to_socket_addr(port) {
@@ -190,7 +192,7 @@ impl Lookup {
             .await
     }
 
-    /// The addresses of a name among the contacts, or why they are unknown.
+    /// Resolves one host name that a provider returned. `port` is passed through.
     async fn name(&self, name: String, port: u16) -> (u16, Result<Answer, Gap>) {
         let lookup = timeout(NAME_DEADLINE, quorate_providers::lookup(&name, &self.io));
         let found = match lookup.await {
@@ -207,7 +209,8 @@ impl Lookup {
         (port, found)
     }
 
-    /// Resolves the names among the contacts. A name that cannot be resolved becomes a gap.
+    /// Resolves the host names in a provider's result. Names that fail to resolve are recorded in
+    /// [`Listed::gaps`].
     async fn contacts(&self, answer: Answer, notes: &Notes) -> Result<Listed, Unresolved> {
         let text = text(&answer);
         let why_empty = answer.why_empty(notes);

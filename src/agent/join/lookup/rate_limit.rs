@@ -1,8 +1,8 @@
-//! Limits how often the API of a cloud is asked, and returns the last answer in between.
+//! Rate limits requests to cloud APIs, and returns the cached result in between.
 //!
-//! An agent looks for others for many reasons: a pause ends, the leader is lost, or a silent
-//! address starts to answer. Known addresses can be joined at any rate, but the quota of an API is
-//! shared by all agents and by other programs. So each provider states how often it may be asked.
+//! Many events trigger a lookup: a backoff expires, the leader is lost, or an unreachable address
+//! comes back. Known addresses can be joined at any rate, but an API's quota is shared by all
+//! agents and by other programs. So each provider defines a minimum interval between requests.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,13 +10,14 @@ use std::time::Duration;
 use quorate_providers::{Answer, Kind, Query, ResolveError, Retry};
 use tokio::time::Instant;
 
-/// The number of agents for which a provider's interval is chosen.
+/// The cluster size that a provider's minimum interval assumes. Larger clusters scale the interval
+/// up.
 const AGENTS: usize = 3;
 
 /// The result of a lookup.
 type Outcome = Result<Answer, ResolveError>;
 
-/// The last results of queries that may not be asked again yet. Clones share them.
+/// Caches the result of each query until the query may be sent again. Clones share the cache.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Paced {
     kept: Arc<Mutex<Vec<Kept>>>,
@@ -30,8 +31,8 @@ struct Kept {
 }
 
 impl Paced {
-    /// The last result, if the query may not be asked again yet. An error then says when the query
-    /// is allowed again.
+    /// The cached result, if the query is still rate limited. A cached error carries the time
+    /// remaining until the next attempt.
     pub(crate) fn recall(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
@@ -41,7 +42,7 @@ impl Paced {
         Some(one.outcome.clone().map_err(|error| error.with_pause(left)))
     }
 
-    /// Stores a result and returns it. An error then says when the query may be asked again.
+    /// Caches a result and returns it. An error is annotated with the delay until the next attempt.
     pub(crate) fn keep(&self, query: &Query, agents: usize, outcome: Outcome) -> Outcome {
         let pause = pause(query, agents, &outcome);
         if pause.is_zero() {
@@ -59,8 +60,8 @@ impl Paced {
         outcome
     }
 
-    /// Allows queries whose credentials were refused to be asked again: an operator may have
-    /// corrected them.
+    /// Drops cached authentication and permission errors, because an operator may have corrected
+    /// the credentials.
     pub(crate) fn forget_refusals(&self) {
         let is_refusal = |one: &Kept| {
             let kind = one.outcome.as_ref().map_err(ResolveError::kind);
@@ -71,8 +72,8 @@ impl Paced {
     }
 }
 
-/// The least time until the next call: the provider's interval in proportion to the agents that
-/// share the quota, or the pause that the API asked for.
+/// Minimum delay before the next request: the provider's interval, scaled by the number of agents
+/// that share the quota, or the retry delay that the API requested if that is longer.
 fn pause(query: &Query, agents: usize, outcome: &Outcome) -> Duration {
     let times = u32::try_from(agents.div_ceil(AGENTS)).unwrap_or(u32::MAX);
     let own = quorate_providers::pace(query).interval;

@@ -1,5 +1,5 @@
-//! `quorate operator bootstrap abandon`: an operator ends a bootstrap that cannot finish, for
-//! example because servers with promises are lost.
+//! `quorate operator bootstrap abandon`: lets an operator abort a bootstrap that cannot finish, for
+//! example because servers that accepted the proposal are permanently lost.
 
 use tracing::warn;
 
@@ -10,12 +10,12 @@ use crate::http::{Abandoned, NodeError};
 use crate::types::Reason;
 
 impl Founding {
-    /// Ends the bootstrap proposal that this server has promised to, if the bootstrap rules found
-    /// no way to end it.
+    /// Aborts the bootstrap proposal that this server has accepted, if the protocol cannot resolve
+    /// it on its own.
     ///
     /// # Errors
-    /// `Failed`, with the reason, if there is no promise or the bootstrap rules may still decide.
-    /// Nothing has changed then.
+    /// `Failed` if this server has accepted no proposal, or the proposal can still make progress.
+    /// Nothing is changed then.
     pub(crate) async fn abandon(&self) -> Result<Abandoned, NodeError> {
         let mut book = self.book.lock().await;
         let ledger = book.ledger().clone();
@@ -40,11 +40,10 @@ impl Founding {
         })
     }
 
-    /// An operator may only end a proposal that is stuck: one that still makes progress could
-    /// succeed on other servers.
+    /// Checks that the proposal is stuck. A proposal that still makes progress must not be
+    /// abandoned, because it could succeed on other servers.
     ///
-    /// While the bootstrap rules are asking other servers, the last decision other than "ask"
-    /// counts.
+    /// `Decision::Ask` only gathers information, so in that case the last published status is used.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
         match ledger.seat() {
             Seat::Member(cluster) => {

@@ -6,11 +6,12 @@ use crate::agent::membership::conflicts;
 use crate::bootstrap::{self, Admission, Seat, Speech};
 
 impl Founding {
-    /// Accepts a raft message, or says why not.
+    /// Checks whether to accept a raft message. The error explains a rejection.
     ///
-    /// A message that cannot be parsed, or is for a raft id that had this address before, changes
-    /// nothing. A blank server can be added only to a cluster of which it knows a member: the
-    /// leader that adds it has seen it in gossip, so it must have seen the leader's cluster too.
+    /// A message has no effect if it is malformed, or is meant for a previous raft id at this
+    /// address. A server without a cluster accepts messages only from a cluster of which it knows a
+    /// member. A legitimate leader found this server through gossip, so this server must have seen
+    /// that leader's cluster too.
     pub(crate) async fn admit(&self, speech: Speech, message: &[u8]) -> Result<(), String> {
         if *self.speech.borrow()
             == Some(Speech {
@@ -46,7 +47,7 @@ impl Founding {
         }
     }
 
-    /// Why this blank server may not be added to any cluster yet.
+    /// Why this server, which has no cluster, may not be added to one yet.
     fn obstacle(&self) -> Option<String> {
         if !*self.sources_heard.borrow() {
             return Some("not all sources have been heard yet".to_owned());

@@ -9,8 +9,8 @@ use crate::agent::membership::evidence::Evidence;
 use crate::raft::StatusWatch;
 use crate::types::Member;
 
-/// Watches all facts that report their changes, so that no change between a decision and the
-/// following wait is missed.
+/// Watches the inputs of the bootstrap decision, so that a change between making a decision and
+/// starting to wait is not missed.
 #[derive(Debug)]
 pub(super) struct Events {
     members: watch::Receiver<Arc<[Member]>>,
@@ -36,7 +36,7 @@ impl Events {
         self.had_committed = self.raft.status().commit.is_some();
     }
 
-    /// Returns at the first change after the mark.
+    /// Waits for the first change since [`Self::mark`].
     pub(super) async fn next(&mut self) {
         let had_committed = self.had_committed;
         // A closed channel means that the agent is stopping. Then only the timer wakes the loop.

@@ -12,16 +12,17 @@ use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server,
 use crate::peers::FRESH;
 use crate::types::{Member, RaftId, ServerRole};
 
-/// After this time, the members of an unfinished proposal ask each other about it. Far longer than
-/// the proposer's time limit, so that a slow proposal is not disturbed.
+/// After this time, the members of an unfinished proposal query each other for its outcome. This is
+/// much longer than the proposer's timeout, so that a slow proposal is not disturbed.
 const OVERDUE: Duration = Duration::from_secs(4);
 
-/// What the members of a proposal last said about it, and when.
+/// The outcome of a proposal as last reported by each of its members (`None` if the member did not
+/// respond), and when.
 pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
 
 impl Founding {
-    /// Records an answer about a proposal, or its absence. An answer of another raft id than the one
-    /// that was asked counts as none.
+    /// Records a server's response about the outcome of a proposal, or that it did not respond. A
+    /// response from an unexpected raft id counts as no response.
     pub(super) fn note_fate(&self, server: RaftId, answer: Option<Answer>) {
         let answer = answer.filter(|answer| answer.from == server);
         let fate = answer.and_then(|answer| match answer.says {
@@ -37,11 +38,11 @@ impl Founding {
             .table(|table, now| table.note_standing(server, standing, now));
     }
 
-    /// Collects the inputs of a bootstrap decision, using this ledger.
+    /// Collects the inputs of a bootstrap decision.
     pub(super) fn view(&self, book: &Book) -> View {
         let fates = lock(&self.fates);
-        // Read this before `members`: entries move from the first list to the second in one step,
-        // so in this order none is missed.
+        // Read `heard_of` before `members`. Gossip moves entries atomically from the former to the
+        // latter, so reading in this order cannot miss a cluster.
         let called = self.rooms.gossip.heard_of();
         let members = self.rooms.gossip.members();
         let others = members.iter().filter_map(|member| self.peer(member));
@@ -68,7 +69,7 @@ impl Founding {
         }
     }
 
-    /// What raft has on this disk.
+    /// Whether the local raft node is empty, has started, or has committed an entry.
     pub(super) fn raft_state(&self) -> Raft {
         let status = self.rooms.raft.status();
         match (status.commit, status.last_log, status.term) {

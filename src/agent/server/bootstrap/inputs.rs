@@ -43,7 +43,7 @@ pub(crate) struct Rooms {
 /// Why a step of the bootstrap failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FoundingError {
-    /// The record could not be written. Nothing that depends on it was sent.
+    /// The bootstrap record could not be written. No message that depends on it was sent.
     #[error("write the bootstrap record")]
     Disk(#[source] DataDirError),
     /// Raft did not accept its first entry.

@@ -1,4 +1,5 @@
-//! The ledger: this server's record of bootstrap proposals and promises, and its file.
+//! Persists the [`Ledger`]: this server's record of the bootstrap proposals that it has made or
+//! accepted.
 
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -9,23 +10,24 @@ use crate::datadir::{DataDir, DataDirError};
 /// Name of the record in the data directory.
 pub(crate) const RECORD: &str = "founding";
 
-/// Name of a marker file. It exists from just before this server enters a cluster until raft has
-/// written its first data. A member with an empty log and no marker has lost its log; with the
-/// marker, it only stopped in between.
+/// Name of a marker file that exists from just before this server joins a cluster until raft's
+/// first write. It tells two causes of an empty log apart: with the marker, the server merely
+/// stopped before that write; without it, the log was lost.
 const UNSPOKEN: &str = "raft-unspoken";
 
-/// The ledger as it is on disk.
+/// The bootstrap record ([`Ledger`]), kept in sync with its file.
 #[derive(Debug)]
 pub(crate) struct Book {
     dir: DataDir,
     ledger: Ledger,
-    /// Since when the current proposal has bound this server, in this run of the process.
+    /// When this server made or accepted the current proposal, or the process start if that is
+    /// later.
     bound_since: Instant,
     speech: watch::Sender<Option<Speech>>,
 }
 
 impl Book {
-    /// Opens the ledger. A proposal that this server was preparing before the restart is over.
+    /// Loads the ledger, and aborts any proposal that this server was preparing before the restart.
     ///
     /// # Errors
     /// If the record is damaged, or cannot be written.
@@ -48,7 +50,7 @@ impl Book {
         &self.ledger
     }
 
-    /// Reports the cluster whose raft messages this server accepts.
+    /// Subscribes to the cluster whose raft messages this server accepts.
     pub(crate) fn speech(&self) -> watch::Receiver<Option<Speech>> {
         self.speech.subscribe()
     }
@@ -58,13 +60,13 @@ impl Book {
         matches!(self.ledger.seat(), Seat::Wiping(_))
     }
 
-    /// How long the current proposal has bound this server.
+    /// The time since this server made or accepted the current proposal, or since it restarted.
     pub(super) fn bound_for(&self) -> std::time::Duration {
         self.bound_since.elapsed()
     }
 
-    /// Creates the marker that raft has written nothing yet. Call it before the ledger names a
-    /// cluster.
+    /// Creates the marker file that records that raft has written nothing yet. Call this before
+    /// storing a cluster id in the ledger.
     ///
     /// # Errors
     /// If the disk write fails.
@@ -72,7 +74,8 @@ impl Book {
         self.dir.work(|dir| dir.store(UNSPOKEN, &())).await
     }
 
-    /// Whether the marker exists: raft may have no data yet, although the ledger names a cluster.
+    /// Whether the marker file exists, meaning that an empty raft log is expected even though this
+    /// server has joined a cluster.
     ///
     /// # Errors
     /// If the record is damaged or cannot be read.
@@ -89,7 +92,7 @@ impl Book {
         self.dir.work(|dir| dir.remove(UNSPOKEN)).await
     }
 
-    /// Writes and syncs a new ledger, which is valid from then on.
+    /// Writes and syncs a new ledger, then makes it the current one.
     ///
     /// # Errors
     /// If the disk write fails; the old ledger stays valid.

@@ -1,5 +1,4 @@
-//! The state of the bootstrap in words, for states that the bootstrap rules themselves do not
-//! describe.
+//! Status messages that describe the state of the bootstrap to an operator.
 
 use std::time::Duration;
 
@@ -31,9 +30,9 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
     }
 }
 
-/// A cluster exists, but this server is not in it yet. The text names servers of the cluster that
-/// do not answer, since they may be the cause. If no member of the cluster is known, the cluster may
-/// be gone, and the text says that only the data directory remembers it.
+/// The message when a cluster exists but has not added this server yet. It lists the cluster's
+/// failed servers, since they may be the cause. If none of its servers is known, the cluster may be
+/// gone, and the message notes that only the data directory refers to it.
 pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     let with = |status: MemberStatus| {
         let servers = members

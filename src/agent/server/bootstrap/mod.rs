@@ -1,8 +1,8 @@
-//! Carries out the bootstrap protocol: collects facts, asks the rules of
-//! [`bootstrap`](crate::bootstrap), writes their answer to disk before any other server sees it,
-//! and acts on it.
+//! Drives the bootstrap protocol: collects the inputs, gets a decision from
+//! [`bootstrap`](crate::bootstrap), persists it before any other server can see it, and executes
+//! it.
 //!
-//! This module contains no rules. What it adds is time: how long an answer is current, how long a
+//! This module contains no protocol rules, only timing: how long a response stays valid, how long a
 //! proposal may take, and when it is overdue.
 
 mod abandon;
@@ -37,14 +37,14 @@ use facts::Fates;
 pub(crate) use inputs::{FoundingError, Rooms, Terms};
 pub(crate) use ledger::{Book, RECORD};
 
-/// How long a server may take to answer about a proposal. Chosen: a hundred round trips within a
-/// datacenter, and a busy disk.
+/// Timeout for a request about a proposal. It allows for a hundred round trips within a datacenter
+/// and a busy disk.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
-/// How often the facts are checked when no event reports a change.
+/// How often the decision is re-evaluated when no event arrives.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long `-bootstrap` waits for the first answers of its join sources.
+/// How long `-bootstrap` waits for the first results of its join sources.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
-/// Pause after a disk or raft error, to keep the log short.
+/// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
 
 /// The bootstrap protocol of one server.
@@ -55,7 +55,7 @@ pub(crate) struct Founding {
     book: Mutex<Book>,
     speech: watch::Receiver<Option<Speech>>,
     fates: std::sync::Mutex<Fates>,
-    /// Whether every source has answered or timed out once.
+    /// Whether the first round of join attempts has finished or timed out.
     sources_heard: watch::Sender<bool>,
     said: watch::Sender<Said>,
     /// The state of the bootstrap as structured data; `None` once there is a cluster.
@@ -78,12 +78,12 @@ impl Founding {
         }
     }
 
-    /// The state of the bootstrap in words.
+    /// The current status message of the bootstrap.
     pub(crate) fn said(&self) -> Said {
         self.said.borrow().clone()
     }
 
-    /// Reports the state of the bootstrap when it changes.
+    /// Subscribes to the status message of the bootstrap.
     pub(crate) fn watch(&self) -> watch::Receiver<Said> {
         self.said.subscribe()
     }
@@ -93,7 +93,8 @@ impl Founding {
         self.stands.subscribe()
     }
 
-    /// Answers another server. A promise is on disk before this returns.
+    /// Handles a bootstrap message from another server. If this server accepts a proposal, that
+    /// promise is on disk before this returns.
     pub(crate) async fn answer(
         &self,
         from: NodeId,
@@ -126,8 +127,8 @@ impl Founding {
         tokio::join!(founding, hearing, self.hear_raft());
     }
 
-    /// Removes the `raft-unspoken` marker once raft has written to this disk: from then on an empty
-    /// log is a lost log.
+    /// Removes the `raft-unspoken` marker file after raft's first write. From then on, an empty log
+    /// at startup means that the log was lost.
     async fn hear_raft(&self) {
         self.rooms.raft.has_spoken().await;
         if let Err(error) = self.book.lock().await.note_spoken().await {
@@ -166,9 +167,9 @@ impl Founding {
         }
     }
 
-    /// With `-bootstrap`, this server creates a cluster without asking others, so it first waits
-    /// for what its sources lead to. If a cluster is found, the server joins it. Servers that do
-    /// not answer in time are ignored.
+    /// With `-bootstrap`, waits for the first round of join attempts. This server would create a
+    /// cluster without consulting others, so it first looks for an existing cluster to join.
+    /// Servers that do not respond in time are ignored.
     async fn hear_sources(&self) {
         if self.terms.expectation != bootstrap::Expectation::Alone {
             return;
@@ -197,7 +198,8 @@ impl Founding {
                 self.wait(said, events).await;
             }
             Decision::Serve(cluster) => {
-                // The process may have crashed between writing the two records.
+                // Store the cluster id again, in case the process crashed after writing the ledger
+                // but before writing the id.
                 self.rooms
                     .membership
                     .enter(cluster)
@@ -210,8 +212,8 @@ impl Founding {
         Ok(())
     }
 
-    /// Writes what a rule decided, if the rule still decides the same: the facts may have changed
-    /// while the ledger was not locked.
+    /// Persists a decision after re-evaluating it under the ledger lock, because its inputs may
+    /// have changed while the lock was not held.
     async fn record(&self, ledger: Ledger, change: Change) -> Result<(), FoundingError> {
         let mut book = self.book.lock().await;
         let decided = Decision::Write {
@@ -232,14 +234,14 @@ impl Founding {
         raft.initialize(members)
             .await
             .map_err(FoundingError::Raft)?;
-        // Raft reports its new state a moment later. Until then the bootstrap rules would repeat
-        // this decision.
+        // Wait until raft's status shows the entry. Otherwise the next decision would be to
+        // initialize raft again.
         let mut status = raft.watch_status();
         let shown = status.wait_for(|status| status.last_log.is_some()).await;
         shown.map(drop).map_err(FoundingError::Raft)
     }
 
-    /// Ends this run of the agent; the next one deletes the raft state before it opens it.
+    /// Restarts the agent, which then deletes the raft state before starting raft.
     async fn wipe(&self, cluster: ClusterId) {
         warn!(target: "agent.server", cluster_id = %cluster,
             "the bootstrap proposal failed; restarting with empty raft state");
@@ -265,7 +267,7 @@ impl Founding {
         Ok(())
     }
 
-    /// Asks these servers at the same time, and records their answers or their silence.
+    /// Queries the servers concurrently, and records each response or failure to respond.
     async fn ask(&self, questions: Vec<Question>) {
         let (mut probes, mut asked) = (Vec::new(), Vec::new());
         for Question { to, about } in questions {
@@ -289,8 +291,8 @@ impl Founding {
         }
     }
 
-    /// Publishes the state of the bootstrap as structured data. While the bootstrap rules only ask
-    /// for more facts, the state stays as it is.
+    /// Publishes the progress of the bootstrap as structured data. `Decision::Ask` only gathers
+    /// information, so it leaves the published value unchanged.
     fn stand(&self, view: &bootstrap::View, decision: &Decision) {
         if matches!(decision, Decision::Ask(_)) {
             return;
@@ -298,14 +300,14 @@ impl Founding {
         publish(&self.stands, progress::stand(view, decision));
     }
 
-    /// Publishes the state of the bootstrap in words. The reason of the agent as a whole is chosen
-    /// elsewhere.
+    /// Publishes the status message of the bootstrap, which is one input to the agent's overall
+    /// readiness status.
     fn say(&self, said: Said) {
         self.said.send_if_modified(|now| {
             if *now == said {
                 return false;
             }
-            // People and scripts wait for this line, which is Consul's.
+            // Log Consul's "no known peers" message, because operators and scripts look for it.
             let is_alone = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
             if now.reason == Reason::Starting && is_alone.contains(&said.reason) {
                 warn!(target: "agent.server.raft", reason = %said.reason, detail = said.line,
@@ -330,8 +332,8 @@ impl Founding {
         }
     }
 
-    /// Logs a promise like Consul's bootstrap attempt. As in Consul, every member of the new
-    /// cluster logs the line.
+    /// Logs Consul's "Attempting bootstrap" message when this server accepts a proposal. As in
+    /// Consul, every member of the new cluster logs it.
     fn log_promise(&self, from: NodeId, next: &Ledger) {
         let Seat::Promised {
             proposal,

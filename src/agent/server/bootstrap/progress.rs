@@ -4,8 +4,8 @@
 use crate::bootstrap::{Decision, Expectation, View, Waiting};
 use crate::why::Founding;
 
-/// The state that a decision implies; `None` if there is a cluster. For most waits it only lists
-/// the servers that are present.
+/// The bootstrap progress that a decision implies; `None` if a cluster exists. For most
+/// `Decision::Wait` cases, it only lists the servers that are present.
 pub(super) fn stand(view: &View, decision: &Decision) -> Option<Founding> {
     let expect = match view.own.expectation {
         Expectation::Nothing => None,

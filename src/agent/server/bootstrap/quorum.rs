@@ -1,7 +1,7 @@
 //! Reports, on a server whose cluster exists, whether enough voters are present to elect a leader.
 //!
-//! This module only reports: data that is lost with a majority of the disks is never given up
-//! automatically. [`autopilot`](crate::autopilot) judges, and an operator decides.
+//! [`autopilot`](crate::autopilot) detects a lost quorum, and this module only reports it. Recovery
+//! can lose data, so it is always left to an operator.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ use crate::why::Said;
 
 /// How often the voters are checked while there is no leader.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long there must be no leader before voters are reported as missing. Chosen: three elections.
-/// A leader that died stays in the member list for two more seconds. Together that is 5 s, half of
-/// the 10 s within which the correct reason must be reported.
+/// How long the cluster must be leaderless before voters are reported as missing: enough for three
+/// elections. A dead leader stays in the member list for two more seconds. The total of 5 s is half
+/// of the 10 s within which the correct cause must be reported.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Founding {
-    /// Runs until raft ends.
+    /// Reports why there is no leader whenever the cluster loses it. Runs until raft shuts down.
     pub(super) async fn watch_quorum(&self, cluster: ClusterId) {
         let mut view = self.rooms.raft_view.clone();
         while until(&mut view, |view| view.leader.is_none()).await {

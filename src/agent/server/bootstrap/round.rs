@@ -1,4 +1,4 @@
-//! One bootstrap proposal from its first message to its end.
+//! The proposer's side of one bootstrap round.
 
 use std::time::Duration;
 
@@ -15,16 +15,17 @@ use crate::raft::Peer;
 use crate::rpc::Pool;
 use crate::types::{ClusterId, RaftId};
 
-/// How long a proposal may take. Chosen: a hundred round trips and a synced write on a slow disk.
+/// Timeout for a proposal. It allows for a hundred round trips and an fsync on a slow disk.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
-/// Longest random pause after the first failed proposal. It doubles with each further one.
+/// Base of the random backoff after a failed proposal. The upper bound doubles with each
+/// consecutive failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// Upper limit of the pause after a failed proposal.
+/// Maximum backoff after a failed proposal.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 impl Founding {
-    /// Proposes a cluster, collects and counts the answers, and creates the cluster or gives up.
-    /// Everything is on disk before it is sent.
+    /// Proposes a cluster, counts the responses, and creates the cluster or aborts. Each state
+    /// change is persisted before other servers are told of it.
     pub(super) async fn propose(
         &self,
         draft: Draft,
@@ -55,7 +56,7 @@ impl Founding {
         Ok(())
     }
 
-    /// Collects answers until there is a verdict; true if the cluster was created.
+    /// Collects responses until the proposal is decided. Returns true if the cluster was created.
     async fn count(&self, tally: &mut Tally) -> Result<bool, FoundingError> {
         let until = Instant::now() + ROUND_LIMIT;
         let message = Message::Prepare(tally.proposal().clone());
@@ -82,7 +83,8 @@ impl Founding {
         }
     }
 
-    /// Acts on the verdict, if there is one; true if the cluster was created.
+    /// Finishes the round if the proposal is decided. Returns whether the cluster was created, or
+    /// `None` while the outcome is pending.
     async fn close(&self, tally: &Tally, is_over: bool) -> Result<Option<bool>, FoundingError> {
         let mut book = self.book.lock().await;
         let view = self.view(&book);
@@ -108,8 +110,8 @@ impl Founding {
         }
     }
 
-    /// Releases the servers that promised. A server that misses the message asks the other members
-    /// later.
+    /// Notifies the other servers that the proposal was aborted, which releases them from their
+    /// promises. A server that misses the message queries the other members later.
     async fn tell_over(&self, tally: &Tally) {
         let message = Message::Over(tally.proposal().ballot);
         let told = tally
@@ -120,7 +122,7 @@ impl Founding {
     }
 }
 
-/// Sends a bootstrap message; `None` if there is no answer for any reason.
+/// Sends a bootstrap message; `None` if there is no response for any reason.
 pub(super) async fn send(
     pool: &Pool,
     to: &Server,
@@ -131,7 +133,7 @@ pub(super) async fn send(
     sent.await.ok()
 }
 
-/// The members' addresses, in the form of Consul's log.
+/// Formats the members' addresses as Consul's log does.
 pub(super) fn listed(proposal: &Proposal) -> String {
     let nodes: Vec<String> = proposal
         .members

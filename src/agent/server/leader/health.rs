@@ -12,7 +12,7 @@ use crate::http::{AutopilotReport, AutopilotServer};
 use crate::raft::{PeerStatus, Status};
 use crate::types::{Member, RaftId};
 
-/// Remembers since when each server has been healthy or not, and publishes it.
+/// Tracks how long each server has been healthy or unhealthy, and publishes the health report.
 #[derive(Debug)]
 pub(crate) struct Health {
     host: Arc<dyn Host>,
@@ -64,7 +64,7 @@ impl Health {
         });
     }
 
-    /// Forgets everything from an earlier term as leader.
+    /// Clears the report when this server loses leadership.
     pub(crate) fn forget(&self) {
         self.report.send_replace(AutopilotReport::default());
     }

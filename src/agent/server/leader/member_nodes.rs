@@ -1,7 +1,7 @@
 //! The leader writes the members of gossip to the catalogue: for each member the check
 //! `serfHealth`, and for servers the service `consul`.
 //!
-//! Agents write the other parts of their node themselves. Sessions and DNS depend on this check.
+//! Agents write the other parts of their node themselves. Sessions and DNS depend on `serfHealth`.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::types::{Check, Health, Member, MemberStatus, ServerRole, Service};
 /// Name and id of the service that every server has.
 const CONSUL: &str = "consul";
 
-/// Pause after a failed write to the catalogue.
+/// Retry delay after a failed write to the catalogue.
 const REST_AFTER: Duration = Duration::from_secs(10);
 
 /// Keeps the catalogue in line with the member list while this server leads.
@@ -57,8 +57,8 @@ fn tell(registration: &Registration) {
     }
 }
 
-/// What has to be written. A failed member that is not in the catalogue is not added; members that
-/// left are removed elsewhere.
+/// The registrations needed to bring the catalogue up to date. A failed member that is not in the
+/// catalogue is not added; members that left are removed elsewhere.
 fn missing(members: &[Member], state: &State) -> Vec<Registration> {
     members
         .iter()
@@ -104,7 +104,7 @@ fn check(health: Health) -> Check {
     }
 }
 
-/// The service of a server, with the metadata that Consul's clients read.
+/// The `consul` service of a server, with the metadata that Consul's clients read.
 fn service(server: &ServerRole) -> Service {
     let meta = [
         ("raft_version", "3"),

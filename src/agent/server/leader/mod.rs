@@ -1,8 +1,8 @@
 //! The duties of a leader: keeps raft's configuration and the catalogue in line with the member
 //! list.
 //!
-//! This module decides nothing: [`autopilot`](crate::autopilot) does. The task runs on every
-//! server, and sleeps while another server leads.
+//! [`autopilot`](crate::autopilot) makes the decisions, and this module executes them. The task
+//! runs on every server, and sleeps while another server leads.
 
 pub(crate) mod health;
 pub(crate) mod member_nodes;
@@ -34,8 +34,8 @@ use stale_nodes::Ghosts;
 /// stable.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// A peer that answered raft within this time is alive, whatever gossip says. Chosen: a dozen
-/// heartbeats.
+/// A peer that responded to raft within this time (about a dozen heartbeats) counts as alive,
+/// regardless of its gossip status.
 const ANSWERING: Duration = Duration::from_secs(2);
 
 /// Carries out a leader's duties while this server leads.
@@ -47,7 +47,7 @@ pub(crate) struct Reconciler {
     pub(crate) health: Health,
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
-    /// Autopilot's settings until a leader has stored some.
+    /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
 }
 
@@ -106,11 +106,11 @@ impl Reconciler {
         config
     }
 
-    /// Reads the facts once, and carries out every duty that follows from them.
+    /// Applies every change to the raft configuration that autopilot currently calls for.
     async fn look(&self, cluster: ClusterId, stability: &mut Stability) {
         let config = self.config().await;
-        // One duty changes at most one peer, so this many rounds are enough for all pending
-        // changes.
+        // Each iteration changes one peer. Two iterations per member (add, then promote) cover all
+        // pending changes.
         for _ in 0..=self.gossip.members().len() * 2 {
             let Some(view) = self.view(cluster, &config, stability) else {
                 return;
@@ -156,7 +156,8 @@ impl Reconciler {
         Some(view)
     }
 
-    /// The servers of the member list, without new ones that this leader cannot connect to.
+    /// The servers in the member list, except those that are not raft peers yet and fail the TLS
+    /// handshake.
     fn welcome(&self, members: &[Member], status: &Status) -> Vec<Server> {
         let mut servers = servers(members);
         servers.retain(|server| {
@@ -170,8 +171,9 @@ impl Reconciler {
         self.peers.table(|table, now| table.fails_tls(server, now))
     }
 
-    /// Whether a new server may be added. Gossip accepts every agent with its key, but a server
-    /// whose certificate is refused would be useless in raft. A server that is only slow is added.
+    /// Whether a new server may be added. Gossip admits any agent that has the gossip key, but raft
+    /// cannot replicate to a server whose certificate is rejected. A server that is merely slow is
+    /// added.
     async fn may_add(&self, server: &Server) -> bool {
         if !self.tls.dials_tls() {
             return true;
@@ -279,7 +281,7 @@ fn as_peer(server: &Server) -> Peer {
     }
 }
 
-/// The raft configuration.
+/// The raft configuration in the form that autopilot uses.
 pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
     let answers = |ago: Option<Duration>| ago.is_some_and(|ago| ago <= ANSWERING);
     let peers = status.peers.iter();

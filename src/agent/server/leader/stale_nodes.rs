@@ -10,15 +10,15 @@ use crate::raft::Raft;
 use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, State};
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// A node of the catalogue that gossip has not known for this long is removed. Chosen: an agent
-/// that just started knows all members much sooner.
+/// A catalogue node is removed after it has been missing from the member list for this long. A
+/// newly started agent learns of all members much sooner.
 const GHOST_AFTER: Duration = Duration::from_secs(15);
 
-/// Pause after a failed write to the catalogue. Chosen: on a leader that is cut off, every write
-/// fails until it notices, and each failure is logged.
+/// Retry delay after a failed catalogue write. It limits log noise on a partitioned leader, where
+/// every write fails until the leader steps down.
 const REST_AFTER: Duration = Duration::from_secs(10);
 
-/// Nodes of the catalogue that gossip does not know, and since when.
+/// Tracks how long each catalogue node has been missing from the member list.
 #[derive(Debug, Default)]
 pub(crate) struct Ghosts {
     since: BTreeMap<NodeId, Instant>,
@@ -62,7 +62,8 @@ impl Ghosts {
         }
     }
 
-    /// Records which nodes are unknown now. A node that is known again starts over.
+    /// Records which nodes are missing from the member list. A node's timer is reset when it
+    /// reappears.
     fn observe(
         &mut self,
         nodes: impl Iterator<Item = NodeId>,
@@ -73,17 +74,17 @@ impl Ghosts {
         self.since = nodes.filter(|id| is_unknown(*id)).map(since).collect();
     }
 
-    /// Starts a pause after a failed removal.
+    /// Starts the backoff after a failed removal.
     fn rest(&mut self) {
         self.failed_at = Some(Instant::now());
     }
 
-    /// Whether a removal failed a moment ago.
+    /// Whether the backoff after a failed removal is still running.
     fn is_resting(&self) -> bool {
         self.failed_at.is_some_and(|at| at.elapsed() < REST_AFTER)
     }
 
-    /// Whether the node has been unknown for long enough.
+    /// Whether the node has been missing from the member list long enough to be removed.
     fn is_one(&self, id: NodeId) -> bool {
         self.since
             .get(&id)
@@ -91,8 +92,9 @@ impl Ghosts {
     }
 }
 
-/// Whether a node belongs to an agent. Others were registered through the API, and gossip never
-/// knows them. Version 0.1 wrote no checks, so the metadata that agents add count too.
+/// Whether a node belongs to an agent, as opposed to an external node that was registered through
+/// the API and never appears in gossip. Version 0.1 wrote no `serfHealth` check, so the
+/// `consul-version` metadata also identifies an agent.
 fn has_agent(state: &State, node: &NodeRecord) -> bool {
     let has_check = state.health(node.name.as_str(), SERF_HEALTH).is_some();
     let has_version = node.meta.iter().any(|(key, _)| key == "consul-version");

@@ -1,5 +1,5 @@
-//! The backup that a recovery makes in the data directory, and the owner of the files that it
-//! writes.
+//! Backs up the data directory before a recovery, and fixes the ownership of the files that the
+//! recovery writes.
 
 use std::fs::{self, File};
 use std::io;
@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 
 use super::RecoverError;
 
-/// Raft's folder in the data directory.
+/// Raft's directory in the data directory.
 const RAFT: &str = "raft";
-/// File extension of records. They are small, so all of them are copied.
+/// Extension of the agent's state files. They are small, so all of them are copied.
 const RECORD: &str = "record";
 
-/// The files that request a recovery. If they were restored with the backup, they would request it
-/// again.
+/// The files that trigger a recovery. They are excluded so that restoring the backup does not start
+/// another recovery.
 const LEFT_OUT: [&str; 2] = ["recovery.record", "peers.json"];
 
-/// Copies raft's folder and the records to a folder of the data directory, unless it exists. The
-/// folder gets its final name only when it is complete and synced.
+/// Copies the raft directory and the `.record` files to the subdirectory `name`, unless that
+/// already exists. The backup gets its final name only when it is complete and synced.
 pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
     let whole = dir.join(name);
     if whole.is_dir() {
@@ -43,9 +43,9 @@ pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
     sync(dir)
 }
 
-/// Gives all files that a recovery has written, including temporary ones, to the owner of the data
-/// directory. A command run by root must not leave files that the agent's user cannot read or
-/// replace.
+/// Changes the owner of all files that a recovery has written, including temporary ones, to the
+/// owner of the data directory. A command run by root must not leave files that the agent's user
+/// cannot read or replace.
 pub(super) fn give_to_owner(dir: &Path, name: &str) -> Result<(), RecoverError> {
     let here = fs::metadata(dir).map_err(RecoverError::file("look at", dir))?;
     let owner = (here.uid(), here.gid());
@@ -63,7 +63,7 @@ pub(super) fn give_to_owner(dir: &Path, name: &str) -> Result<(), RecoverError> 
     Ok(())
 }
 
-/// The name of an incomplete backup folder.
+/// The name of an incomplete backup directory.
 fn partial(name: &str) -> String {
     format!("{name}.partial")
 }
@@ -104,7 +104,7 @@ fn copy_dir(from: &Path, to: &Path) -> Result<(), RecoverError> {
     sync(to)
 }
 
-/// Copies a file and its mode into a folder.
+/// Copies a file and its mode into a directory.
 fn copy_file(from: &Path, folder: &Path) -> Result<(), RecoverError> {
     let name = from.file_name().unwrap_or_default();
     if LEFT_OUT.iter().any(|left_out| name == *left_out) {
@@ -125,7 +125,7 @@ fn list(dir: &Path) -> Result<Vec<PathBuf>, RecoverError> {
         .map_err(RecoverError::file("list", dir))
 }
 
-/// Syncs a file, or the entries of a folder.
+/// Syncs a file, or the entries of a directory.
 pub(super) fn sync(path: &Path) -> Result<(), RecoverError> {
     File::open(path)
         .and_then(|open| open.sync_all())

@@ -38,7 +38,7 @@ pub struct Plan {
     pub own: StoredPeer,
     /// The raft data.
     pub stored: Stored,
-    /// The folder in which the backup will be.
+    /// The directory in which the backup will be.
     pub backup: PathBuf,
     /// The new cluster id of an unfinished recovery, if there is one.
     pub begun: Option<ClusterId>,
@@ -58,7 +58,7 @@ impl Plan {
     }
 }
 
-/// Reads the data directory of a stopped server, and changes nothing. Blocks.
+/// Reads the data directory of a stopped server, and changes nothing. Does blocking I/O.
 ///
 /// # Errors
 /// See [`RecoverError`]: an agent uses the directory, or there is nothing to recover.
@@ -81,7 +81,7 @@ pub fn plan(dir: &Path) -> Result<Plan, RecoverError> {
 }
 
 /// Makes the server the only voter of a new cluster with all its data, or finishes an unfinished
-/// recovery. Blocks.
+/// recovery. Does blocking I/O.
 ///
 /// # Errors
 /// See [`BrokenOff`].
@@ -102,8 +102,8 @@ pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
     begun?.finish()
 }
 
-/// Called at an agent's start before anything else reads the directory: a `peers.json` from before
-/// the first start must not look like raft data. Blocks.
+/// Deletes a `peers.json` that was created before the server's first start, so that it is not
+/// mistaken for raft data. Call this at startup before loading the raft id. Does blocking I/O.
 ///
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
@@ -111,8 +111,8 @@ pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
     dir.path().map_or(Ok(()), peers_json::forget_early)
 }
 
-/// Called at an agent's start before raft is opened: finishes an interrupted recovery, and carries
-/// out `peers.json`. Blocks.
+/// Called at an agent's start before raft is opened: finishes an interrupted recovery, and applies
+/// `peers.json`. Does blocking I/O.
 ///
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
@@ -127,7 +127,7 @@ pub(crate) fn at_start(dir: &DataDir) -> Result<(), RecoverError> {
     peers_json::honour(dir, path)
 }
 
-/// The facts that a recovery starts from.
+/// The on-disk state that a recovery starts from.
 struct Survey {
     raft_id: RaftId,
     cluster: ClusterId,
@@ -140,8 +140,8 @@ impl Survey {
         own.ok_or(RecoverError::NotAPeer { id: self.raft_id })
     }
 
-    /// The folder of the backup. The name contains the log's position, so a later recovery gets
-    /// another folder.
+    /// The directory of the backup. The name contains the log's position, so a later recovery gets
+    /// another directory.
     fn backup_name(&self) -> String {
         let last = self.stored.last.map_or(0, |(index, _)| index);
         format!("recovery-backup-{}-{last}", self.cluster)
@@ -165,8 +165,9 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let ledger: Option<Ledger> = dir.load(bootstrap::RECORD).map_err(RecoverError::DataDir)?;
     let ledger = ledger.unwrap_or_default();
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
-    // The process may have crashed between raft's first commit and the record of it. All entries
-    // after the first one were written by a leader, and may have been acknowledged.
+    // The ledger alone does not show whether the cluster exists: the process may have crashed after
+    // raft's first commit but before updating the ledger. Any log entry after the first was written
+    // by a leader, and may have been acknowledged.
     let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
     let is_founded = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
     let cluster = ledger

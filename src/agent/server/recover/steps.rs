@@ -19,19 +19,19 @@ const RECORD: &str = "recovery";
 /// A step of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Copy raft's folder and the records.
+    /// Back up the raft directory and the `.record` files.
     Backup,
     /// Write the new cluster into the bootstrap record. From here on the old cluster is refused.
     Ledger,
-    /// Write the new cluster id into the record `cluster`.
+    /// Write the new cluster id into the file `cluster.record`.
     Cluster,
     /// Write a snapshot with the new raft configuration.
     Snapshot,
-    /// Drop the log that the snapshot covers. The vote stays.
+    /// Drop the log entries that the snapshot covers. Raft's stored vote is kept.
     Log,
     /// Remove `peers.json`, if it requested the recovery.
     File,
-    /// Remove the record of the recovery.
+    /// Remove `recovery.record`, which marks the recovery as unfinished.
     Close,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Intent {
     /// The new raft configuration.
     pub(super) peers: Vec<StoredPeer>,
     pub(super) upto: Upto,
-    /// The backup folder, relative to the data directory.
+    /// The backup directory, relative to the data directory.
     pub(super) backup: String,
     /// Whether `peers.json` requested the recovery.
     pub(super) is_from_file: bool,
@@ -70,7 +70,7 @@ pub struct Done {
     pub from: ClusterId,
     /// The new cluster id; equal to `from` if the id stays.
     pub to: ClusterId,
-    /// The folder with the backup.
+    /// The directory with the backup.
     pub backup: PathBuf,
 }
 
@@ -85,7 +85,7 @@ pub struct Recovery {
 
 impl Recovery {
     /// Records that the server of this data directory becomes the only voter of a new cluster, or
-    /// continues an unfinished recovery. Changes nothing else. Blocks.
+    /// continues an unfinished recovery. Changes nothing else. Does blocking I/O.
     ///
     /// # Errors
     /// See [`RecoverError`].
@@ -153,13 +153,14 @@ impl Recovery {
         })
     }
 
-    /// Carries out one step. The previous steps must be done. Blocks.
+    /// Carries out one step. The previous steps must be done. Does blocking I/O.
     ///
     /// # Errors
     /// See [`RecoverError`]; repeat the step then.
     pub fn step(&self, step: Step) -> Result<(), RecoverError> {
         let done = self.carry_out(step);
-        // Also after an error: the next attempt may be made by the agent's user instead of root.
+        // Fix file ownership even after an error, because the next attempt may run as the agent's
+        // user instead of root.
         let given = backup::give_to_owner(&self.path, &self.intent.backup);
         done.and(given)
     }
@@ -181,7 +182,8 @@ impl Recovery {
             Step::File if intent.is_from_file => peers_json::remove(path),
             Step::File => Ok(()),
             Step::Close => {
-                // The operator wants this server in the cluster again, even if it had been removed.
+                // Clear any record of this server's removal: by recovering it, the operator has
+                // made it a member again.
                 let forgotten = self.dir.remove(removed::RECORD);
                 let closed = forgotten.and_then(|()| self.dir.remove(RECORD));
                 closed.map_err(RecoverError::DataDir)
@@ -189,7 +191,7 @@ impl Recovery {
         }
     }
 
-    /// Carries out all steps. Blocks.
+    /// Carries out all steps. Does blocking I/O.
     ///
     /// # Errors
     /// See [`BrokenOff`].
@@ -253,7 +255,7 @@ impl Recovery {
     }
 }
 
-/// The path of the record.
+/// The path of `recovery.record` in a data directory.
 pub(super) fn record_of(path: &Path) -> PathBuf {
     path.join(format!("{RECORD}.record"))
 }

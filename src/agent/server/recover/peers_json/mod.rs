@@ -27,7 +27,7 @@ use crate::raft::Peer;
 use crate::raft::offline::{Stored, StoredPeer, Upto};
 use crate::types::{ClusterId, RaftId};
 
-/// The longest file that is read, in bytes. Chosen: far more than the servers of a cluster need.
+/// Maximum size of `peers.json` in bytes, far more than any cluster needs.
 const BYTES_MAX: u64 = 64 * 1024;
 
 /// The text of `peers.info`.
@@ -62,7 +62,7 @@ struct Entry {
     non_voter: bool,
 }
 
-/// Removes a file that was there before the first start. Blocks.
+/// Removes a `peers.json` that was there before the first start. Does blocking I/O.
 pub(super) fn forget_early(path: &Path) -> Result<(), RecoverError> {
     if info_file(path).exists() || !file(path).exists() {
         return Ok(());
@@ -72,7 +72,8 @@ pub(super) fn forget_early(path: &Path) -> Result<(), RecoverError> {
     Ok(())
 }
 
-/// Applies `peers.json`, if there is one. Otherwise creates `peers.info` for later starts. Blocks.
+/// Applies `peers.json`, if there is one. Otherwise creates `peers.info` for later starts. Does
+/// blocking I/O.
 pub(super) fn honour(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let info_file = info_file(path);
     if !info_file.exists() {
@@ -115,7 +116,7 @@ pub(super) fn honour(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     Ok(())
 }
 
-/// Removes the file.
+/// Removes `peers.json`.
 pub(super) fn remove(path: &Path) -> Result<(), RecoverError> {
     let file = file(path);
     match std::fs::remove_file(&file) {
@@ -130,7 +131,7 @@ fn info_file(path: &Path) -> PathBuf {
     path.join("raft").join("peers.info")
 }
 
-/// The path of the file.
+/// The path of `peers.json` in a data directory.
 pub(super) fn file(path: &Path) -> PathBuf {
     path.join("raft").join("peers.json")
 }
@@ -221,9 +222,9 @@ fn configuration(entries: Vec<Entry>, stored: &Stored) -> Result<Vec<StoredPeer>
     Ok(peers)
 }
 
-/// The server of the last configuration with this raft id, or with this node id if only one has it.
-/// Servers that were not in the configuration cannot be added here: they join by themselves once
-/// there is a leader, and a wrong id would be a voter that never answers.
+/// Finds a server in the last raft configuration by raft id, or by node id if that is unique.
+/// Unknown ids are rejected, because a mistyped id would create a voter that never responds. New
+/// servers join on their own once there is a leader.
 fn resolve<'a>(id: &str, stored: &'a Stored) -> Result<&'a StoredPeer, RecoverError> {
     let id = id.trim().to_ascii_lowercase();
     let by_raft = stored.peers.iter().find(|peer| peer.id.to_string() == id);
