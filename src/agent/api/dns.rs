@@ -32,7 +32,7 @@ pub(crate) fn serve(dns: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<Soc
     let catalog = Arc::new(AgentCatalog {
         parts: Arc::clone(parts),
         node: AgentNode::new(Arc::clone(parts)),
-        ready: Ready::default(),
+        ready: ServiceCache::default(),
     });
     let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {
         settings.changed().await.ok()?;
@@ -48,7 +48,7 @@ pub(crate) fn serve(dns: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<Soc
 struct AgentCatalog {
     parts: Arc<Parts>,
     node: AgentNode,
-    ready: Ready,
+    ready: ServiceCache,
 }
 
 impl Catalog for AgentCatalog {
@@ -93,12 +93,12 @@ type Cached = (u64, Arc<Answer>);
 /// Caches the instances of each service. The same services are queried repeatedly and rarely
 /// change.
 #[derive(Default)]
-struct Ready {
+struct ServiceCache {
     /// The cached answers, by service name.
     services: Mutex<HashMap<String, Cached>>,
 }
 
-impl Ready {
+impl ServiceCache {
     fn answer(&self, state: &State, query: &Query) -> Arc<Answer> {
         let Query::Instances {
             service: Some(name),
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_service_is_put_together_anew_only_after_a_change_of_it() {
-        let (mut state, ready) = (State::default(), Ready::default());
+        let (mut state, ready) = (State::default(), ServiceCache::default());
         let query = Query::Instances {
             service: Some("db".to_owned()),
         };

@@ -23,7 +23,7 @@ use crate::http::{Api, Door};
 use crate::tls::Tls;
 
 /// A bound listener of the HTTP API.
-pub(crate) struct Opened {
+pub(crate) struct ApiListener {
     door: Door,
     /// The address in the form that is logged.
     shown: String,
@@ -44,7 +44,7 @@ impl Drop for SocketFile {
 }
 
 /// Binds every configured address of the API.
-pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<Opened>, AgentError> {
+pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
     let mut opened = Vec::new();
     for port in config.api_ports() {
         let mut one = match port.place {
@@ -59,7 +59,7 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<Opened>, Agen
                     }
                 })?;
                 let addr = listener.local_addr().unwrap_or(addr);
-                Opened {
+                ApiListener {
                     door: listener.into(),
                     shown: addr.to_string(),
                     is_tls: port.is_tls,
@@ -73,7 +73,7 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<Opened>, Agen
                     path: path.clone(),
                     source,
                 })?;
-                Opened {
+                ApiListener {
                     door: listener.into(),
                     shown: path.display().to_string(),
                     is_tls: port.is_tls,
@@ -106,14 +106,14 @@ async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener>
         fs::remove_file(path)?;
     }
     let listener = UnixListener::bind(path)?;
-    let given = give(path, owner);
+    let given = set_owner_and_mode(path, owner);
     // Remove the socket file on failure: the agent will not start, so nothing else would.
     given.inspect_err(|_error| drop(fs::remove_file(path)))?;
     Ok(listener)
 }
 
 /// Sets the owner and mode of a socket as configured.
-fn give(path: &Path, owner: &UnixSockets) -> io::Result<()> {
+fn set_owner_and_mode(path: &Path, owner: &UnixSockets) -> io::Result<()> {
     let unknown = |setting: &str, name: &str| {
         let why =
             format!("{setting} = {name:?} is not known on this machine; take a name or an id");
@@ -142,7 +142,11 @@ fn give(path: &Path, owner: &UnixSockets) -> io::Result<()> {
 }
 
 /// Serves the API on every listener. Returns the first TCP address without TLS.
-pub(crate) fn serve(opened: Vec<Opened>, parts: &Arc<Parts>, tasks: &Tasks) -> Option<SocketAddr> {
+pub(crate) fn serve(
+    opened: Vec<ApiListener>,
+    parts: &Arc<Parts>,
+    tasks: &Tasks,
+) -> Option<SocketAddr> {
     let first = opened.iter().find_map(|one| one.plain);
     let api = Api::new(Arc::new(AgentNode::new(Arc::clone(parts))));
     for one in opened {

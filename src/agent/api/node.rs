@@ -66,7 +66,7 @@ impl Node for AgentNode {
     }
 
     fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
-        self.parts.join_by_hand(address).boxed()
+        self.parts.join_manually(address).boxed()
     }
 
     fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>> {
@@ -139,7 +139,7 @@ impl Node for AgentNode {
 
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {
         async {
-            let read = self.parts.settings.wish().await;
+            let read = self.parts.settings.request_reload().await;
             read.map_err(NodeError::Failed)?;
             // Sync before returning, because the caller expects the reloaded services to be in the
             // catalogue.
@@ -190,7 +190,7 @@ impl Node for AgentNode {
     fn why_details(&self) -> Details {
         let founding = self.parts.founding.as_ref();
         Details {
-            founding: founding.and_then(|founding| founding.stands().borrow().clone()),
+            founding: founding.and_then(|founding| founding.progress().borrow().clone()),
             listings: self.parts.why.listings(),
         }
     }
@@ -200,11 +200,11 @@ impl Node for AgentNode {
         let Some(founding) = &self.parts.founding else {
             return news.boxed();
         };
-        let mut stands = founding.stands();
+        let mut progress = founding.progress();
         async move {
             tokio::select! {
                 () = news => {}
-                Ok(()) = stands.changed() => {}
+                Ok(()) = progress.changed() => {}
             }
         }
         .boxed()

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 
 use crate::agent::common::chain;
 use crate::agent::peers::Peers;
-use crate::agent::protocol::generations::Lives;
+use crate::agent::protocol::generations::Generations;
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
@@ -28,7 +28,7 @@ pub(crate) struct ServerPort {
     pub(crate) local: Local,
     pub(crate) router: Arc<Router>,
     pub(crate) founding: Arc<Founding>,
-    pub(crate) lives: Lives,
+    pub(crate) generations: Generations,
     pub(crate) peers: Arc<Peers>,
     pub(crate) why: Why,
     pub(crate) tls: Tls,
@@ -51,7 +51,7 @@ impl ServerPort {
             }) => {
                 self.peers.table(Table::note_raft_message);
                 let party = &caller.remote.party;
-                self.lives
+                self.generations
                     .check_node(party.node_id, party.generation)
                     .map_err(|stale| Refusal::new(stale.to_string()))?;
                 self.raft_message(
@@ -104,7 +104,7 @@ impl ServerPort {
             .map_err(Refusal::new)?;
         match self.raft.handle(message).await {
             Ok(message) => Ok(Response::Raft(RaftAnswer {
-                generation: self.lives.own(),
+                generation: self.generations.own(),
                 message,
             })),
             Err(error) => Ok(Response::Failed(NodeError::Failed(error.to_string()))),

@@ -13,7 +13,7 @@ use crate::http::{Consistency, NodeError, SnapshotDownload};
 
 /// Timeout for fetching one chunk. It is long because the first chunk is ready only after the whole
 /// state has been compressed.
-const CHUNK_WITHIN: Duration = Duration::from_mins(2);
+const CHUNK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Asks a server to take a snapshot.
 pub(super) async fn save(
@@ -40,6 +40,6 @@ async fn fetch(parts: &Parts, server: SocketAddr, id: u64) -> Result<Bytes, Node
     if let Some(local) = parts.router.local().filter(|it| it.addr() == Some(server)) {
         return (call.answer)(local.answer(&call.request).await);
     }
-    let fetched = call.send(parts.router.pool(), server, CHUNK_WITHIN).await;
+    let fetched = call.send(parts.router.pool(), server, CHUNK_TIMEOUT).await;
     fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {error}")))
 }

@@ -17,8 +17,8 @@ use crate::services::hand_over;
 use crate::types::Loose;
 
 /// Backoff after a failed query, multiplied by the number of consecutive failures.
-const REST: Duration = Duration::from_secs(5);
-const REST_MAX: Duration = Duration::from_mins(3);
+const BACKOFF_STEP: Duration = Duration::from_secs(5);
+const BACKOFF_MAX: Duration = Duration::from_mins(3);
 
 /// Runs the watches of the current settings, and restarts them after a reload. Never returns.
 pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
@@ -57,9 +57,9 @@ async fn follow(api: Api, watch: WatchDefinition) {
             Ok(answered) => answered,
             Err(why) => {
                 failures += 1;
-                let rest = REST.saturating_mul(failures).min(REST_MAX);
-                warn!(target: "agent.watch", kind, error = why, retry = ?rest, "Watch errored");
-                sleep(rest).await;
+                let backoff = BACKOFF_STEP.saturating_mul(failures).min(BACKOFF_MAX);
+                warn!(target: "agent.watch", kind, error = why, retry = ?backoff, "Watch errored");
+                sleep(backoff).await;
                 continue;
             }
         };

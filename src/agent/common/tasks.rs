@@ -16,17 +16,17 @@ use tokio_util::task::TaskTracker;
 pub(crate) struct Tasks {
     tracker: TaskTracker,
     stop: CancellationToken,
-    deaths: mpsc::Sender<String>,
+    panics: mpsc::Sender<String>,
 }
 
 impl Tasks {
     /// An empty set, and the receiver for the name of a task that panicked.
     pub(crate) fn new() -> (Self, mpsc::Receiver<String>) {
-        let (deaths, died) = mpsc::channel(1);
+        let (panics, died) = mpsc::channel(1);
         let tasks = Self {
             tracker: TaskTracker::new(),
             stop: CancellationToken::new(),
-            deaths,
+            panics,
         };
         (tasks, died)
     }
@@ -50,11 +50,11 @@ impl Tasks {
         name: &'static str,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
-        let deaths = self.deaths.clone();
+        let panics = self.panics.clone();
         self.tracker.spawn(async move {
             if AssertUnwindSafe(work).catch_unwind().await.is_err() {
                 // A full channel means that another panic is already shutting down the agent.
-                let _first_death_wins = deaths.try_send(name.to_owned());
+                let _first_panic_wins = panics.try_send(name.to_owned());
             }
         });
     }

@@ -49,7 +49,7 @@ impl JoinDriver {
             .collect()
     }
 
-    pub(super) fn look_at_members(&mut self, members: &[Member]) {
+    pub(super) fn check_members(&mut self, members: &[Member]) {
         let own = self.gossip.own().node_id;
         let is_alone = is_alone(members, own);
         if is_alone != self.was_alone {
@@ -65,7 +65,7 @@ impl JoinDriver {
             self.handle(Event::BelowFloor);
         }
         self.servers_before = servers;
-        self.look_at_leader();
+        self.check_leader();
     }
 
     /// The minimum number of other servers expected to be alive: all other voters on a server, and
@@ -82,7 +82,7 @@ impl JoinDriver {
         self.leaderless.map(|since| since + LEADERLESS)
     }
 
-    pub(super) fn look_at_leader(&mut self) {
+    pub(super) fn check_leader(&mut self) {
         let is_led = if self.raft.is_some() {
             self.raft_view.borrow().leader.is_some()
         } else {

@@ -13,22 +13,22 @@ use futures_util::stream::FuturesUnordered;
 use quorate_providers::Query;
 use tokio::time::{Instant, sleep};
 
-use super::lookup::{Lookup, Text};
+use super::lookup::{HostList, Lookup};
 use crate::join::SourceId;
 
 /// Minimum interval between two reads of a file. It can be short enough for a waiting operator,
 /// because reading a typical list takes about 0.1 ms.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The interval is at least this many times as long as the last read took, which limits the cost of
 /// polling a large file.
-const SHARE: u32 = 20;
+const READ_TIME_FACTOR: u32 = 20;
 
 /// The result of reading one source, and how long it took.
-struct Look {
+struct PollResult {
     source: SourceId,
     query: Query,
-    text: Option<Text>,
+    text: Option<HostList>,
     took: Duration,
 }
 
@@ -37,28 +37,28 @@ pub(super) struct Files {
     lookup: Lookup,
     /// The content of each source at its last join attempt; `None` before the first successful
     /// lookup.
-    said: BTreeMap<SourceId, Option<Text>>,
-    looks: FuturesUnordered<BoxFuture<'static, Look>>,
+    contents: BTreeMap<SourceId, Option<HostList>>,
+    polls: FuturesUnordered<BoxFuture<'static, PollResult>>,
 }
 
 impl Files {
     pub(super) fn new(lookup: &Lookup, sources: impl Iterator<Item = (SourceId, Query)>) -> Self {
         let mut files = Self {
             lookup: lookup.clone(),
-            said: BTreeMap::new(),
-            looks: FuturesUnordered::new(),
+            contents: BTreeMap::new(),
+            polls: FuturesUnordered::new(),
         };
         for (source, query) in sources {
-            files.said.insert(source, None);
-            files.look_later(source, query, LOOK_EVERY);
+            files.contents.insert(source, None);
+            files.schedule_poll(source, query, POLL_INTERVAL);
         }
         files
     }
 
     /// Records the content of a source at its latest attempt.
-    pub(super) fn note(&mut self, source: SourceId, text: Text) {
-        if let Some(said) = self.said.get_mut(&source) {
-            *said = Some(text);
+    pub(super) fn note(&mut self, source: SourceId, text: HostList) {
+        if let Some(contents) = self.contents.get_mut(&source) {
+            *contents = Some(text);
         }
     }
 
@@ -70,24 +70,24 @@ impl Files {
     /// No change is missed if the future is dropped.
     pub(super) async fn changed(&mut self) -> Option<SourceId> {
         loop {
-            let look = self.looks.next().await?;
-            let said = self.said.get(&look.source)?;
-            let is_news = look.text.is_some() && look.text != *said;
-            let pause = LOOK_EVERY.max(look.took.saturating_mul(SHARE));
-            self.look_later(look.source, look.query, pause);
-            if is_news {
-                return Some(look.source);
+            let poll = self.polls.next().await?;
+            let contents = self.contents.get(&poll.source)?;
+            let has_changed = poll.text.is_some() && poll.text != *contents;
+            let pause = POLL_INTERVAL.max(poll.took.saturating_mul(READ_TIME_FACTOR));
+            self.schedule_poll(poll.source, poll.query, pause);
+            if has_changed {
+                return Some(poll.source);
             }
         }
     }
 
-    fn look_later(&self, source: SourceId, query: Query, pause: Duration) {
+    fn schedule_poll(&self, source: SourceId, query: Query, pause: Duration) {
         let lookup = self.lookup.clone();
-        self.looks.push(Box::pin(async move {
+        self.polls.push(Box::pin(async move {
             sleep(pause).await;
             let began = Instant::now();
             let text = lookup.text(&query).await;
-            Look {
+            PollResult {
                 source,
                 query,
                 text,

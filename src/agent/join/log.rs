@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tracing::{debug, error, info, warn};
 
-use super::{Seen, Sources};
+use super::{Sources, StatusTracker};
 use crate::agent::common::chain;
 use crate::gossip::JoinReport;
 use crate::join::{Ended, Notice, Waker};
@@ -19,7 +19,7 @@ pub(super) fn start(sources: &Sources) {
 
 /// Logs what the engine reports. The first failure of a round is a warning, repeated ones are debug
 /// messages.
-pub(super) fn notice(sources: &Sources, seen: &Seen, notice: Notice) {
+pub(super) fn notice(sources: &Sources, seen: &StatusTracker, notice: Notice) {
     let name = |source| sources.name(source);
     // The error string is empty if the source listed only this agent; omit the field then.
     let detail = |source| Some(seen.error(source)).filter(|error| !error.is_empty());

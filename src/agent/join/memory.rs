@@ -12,38 +12,38 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::remember::worth;
+use super::remember::addresses_to_store;
 use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
 use crate::types::{Member, NodeId};
 
 /// Minimum interval between writes when only clients have changed. This is longer than a large
 /// group of agents takes to start.
-const LATER: Duration = Duration::from_secs(20);
+const WRITE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tracks which member addresses are on disk and when the next write is due.
 #[derive(Debug, Default)]
-pub(super) struct Memory {
-    stored: Picture,
+pub(super) struct StoredAddresses {
+    stored: Addresses,
     /// When the last write was attempted, whether or not it succeeded.
     tried_at: Option<Instant>,
     /// The addresses of the write in progress.
-    next: Picture,
+    next: Addresses,
     is_stale: bool,
 }
 
 /// The member addresses at one point in time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Picture {
+struct Addresses {
     all: Vec<Home>,
     /// The live servers.
     servers: BTreeSet<SocketAddr>,
 }
 
-impl Memory {
+impl StoredAddresses {
     /// The addresses to write, if a write is due now.
     pub(super) fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<Home>> {
-        let now = picture(members, own);
+        let now = addresses_of(members, own);
         self.is_stale = !now.all.is_empty() && now.all != self.stored.all;
         let is_urgent = self.tried_at.is_none() || now.servers != self.stored.servers;
         if !self.is_stale || !(is_urgent || self.is_overdue()) {
@@ -56,26 +56,26 @@ impl Memory {
 
     /// When the deferred write is due, if there is one.
     pub(super) fn due_at(&self) -> Option<Instant> {
-        Some(self.tried_at.filter(|_| self.is_stale)? + LATER)
+        Some(self.tried_at.filter(|_| self.is_stale)? + WRITE_INTERVAL)
     }
 
     /// Whether a deferred write is due.
     pub(super) fn is_overdue(&self) -> bool {
-        let has_rested = |at: Instant| at.elapsed() >= LATER;
-        self.is_stale && self.tried_at.is_none_or(has_rested)
+        let has_elapsed = |at: Instant| at.elapsed() >= WRITE_INTERVAL;
+        self.is_stale && self.tried_at.is_none_or(has_elapsed)
     }
 
     /// Records that the addresses were written.
-    pub(super) fn is_stored(&mut self) {
+    pub(super) fn mark_stored(&mut self) {
         self.stored = std::mem::take(&mut self.next);
         self.is_stale = false;
     }
 }
 
-fn picture(members: &[Member], own: NodeId) -> Picture {
+fn addresses_of(members: &[Member], own: NodeId) -> Addresses {
     let servers = other_servers(members, own);
-    Picture {
-        all: worth(members, own),
+    Addresses {
+        all: addresses_to_store(members, own),
         servers: servers.map(|member| member.says.gossip_addr).collect(),
     }
 }
@@ -100,17 +100,17 @@ mod tests {
         member
     }
 
-    fn store(memory: &mut Memory, members: &[Member]) -> bool {
+    fn store(memory: &mut StoredAddresses, members: &[Member]) -> bool {
         let is_due = memory.due(members, OWN).is_some();
         if is_due {
-            memory.is_stored();
+            memory.mark_stored();
         }
         is_due
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_crowd_of_clients_costs_one_write_and_a_server_one_at_once() {
-        let mut memory = Memory::default();
+        let mut memory = StoredAddresses::default();
         let mut members = vec![member(1, true)];
         assert!(store(&mut memory, &members), "the first to be met");
         assert!(!store(&mut memory, &members), "no change");
@@ -123,7 +123,7 @@ mod tests {
         assert!(store(&mut memory, &members), "a server");
         members.insert(0, member(3, false));
         assert!(!store(&mut memory, &members), "a client");
-        tokio::time::advance(LATER).await;
+        tokio::time::advance(WRITE_INTERVAL).await;
         assert!(memory.is_overdue());
         assert!(store(&mut memory, &members), "after a while");
         assert!(!memory.is_overdue());

@@ -42,14 +42,14 @@ use crate::join::{Action, Engine, Event, Notice, Outcome, Policy, SourceId};
 use crate::raft::Raft;
 use crate::types::Member;
 use crate::why::{Listing, Refused};
-use lookup::{Lookup, Text};
+use lookup::{HostList, Lookup};
 
 use files::Files;
 pub(crate) use log::failures;
-use memory::Memory;
+use memory::StoredAddresses;
 pub(crate) use sources::{Entry, Sources};
-use status::Seen;
-pub(crate) use status::Sight;
+pub(crate) use status::SourceStatus;
+use status::StatusTracker;
 
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
@@ -82,7 +82,7 @@ struct Detail {
     /// The summary of a successful lookup for the status report.
     listing: Option<Listing>,
     /// The hosts and ports that the source listed, before names were resolved.
-    text: Option<Text>,
+    text: Option<HostList>,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,
 }
@@ -104,15 +104,15 @@ pub(crate) struct JoinDriver {
     settings: watch::Receiver<Arc<Config>>,
     told: watch::Receiver<ServerReason>,
     raft_view: watch::Receiver<RaftView>,
-    seen: Seen,
-    sights: watch::Sender<Vec<Sight>>,
+    seen: StatusTracker,
+    source_statuses: watch::Sender<Vec<SourceStatus>>,
     /// Sources whose first success was logged.
     joined: BTreeSet<SourceId>,
     /// When the current period without a known leader began.
     leaderless: Option<Instant>,
     was_alone: bool,
     servers_before: usize,
-    memory: Memory,
+    memory: StoredAddresses,
 }
 
 /// Timeouts and intervals of the join engine for this agent.
@@ -130,13 +130,13 @@ impl JoinDriver {
         inputs: Inputs,
         sources: Sources,
         evidence: watch::Sender<Evidence>,
-        sights: watch::Sender<Vec<Sight>>,
+        source_statuses: watch::Sender<Vec<SourceStatus>>,
     ) -> Self {
         let is_blank = inputs.membership.cluster().is_none();
         let policy = policy(&inputs.settings.borrow(), inputs.raft.is_some(), is_blank);
         Self {
             engine: Engine::new(policy, sources.manners()),
-            memory: Memory::default(),
+            memory: StoredAddresses::default(),
             files: Files::new(&inputs.lookup, sources.of_files()),
             settings: inputs.settings,
             raft_view: inputs.raft_view,
@@ -151,8 +151,8 @@ impl JoinDriver {
             evidence,
             end: inputs.end,
             work: FuturesUnordered::new(),
-            seen: Seen::default(),
-            sights,
+            seen: StatusTracker::default(),
+            source_statuses,
             joined: BTreeSet::new(),
             leaderless: Some(Instant::now()),
             was_alone: true,
@@ -189,14 +189,14 @@ impl JoinDriver {
                         return;
                     }
                     let list = Arc::clone(&members.borrow_and_update());
-                    self.look_at_members(&list);
+                    self.check_members(&list);
                     self.remember(&list).await;
                 }
-                Ok(()) = self.raft_view.changed() => self.look_at_leader(),
-                Ok(()) = self.told.changed() => self.look_at_leader(),
-                Ok(()) = cluster.changed() => self.look_at_leader(),
+                Ok(()) = self.raft_view.changed() => self.check_leader(),
+                Ok(()) = self.told.changed() => self.check_leader(),
+                Ok(()) = cluster.changed() => self.check_leader(),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                    self.look_at_leader();
+                    self.check_leader();
                     if self.memory.is_overdue() {
                         let list = Arc::clone(&members.borrow());
                         self.remember(&list).await;
@@ -254,7 +254,7 @@ impl JoinDriver {
                 Action::GiveUp(outcome) => self.give_up(outcome),
             }
         }
-        self.publish_sights();
+        self.publish_source_statuses();
     }
 
     fn give_up(&self, outcome: Outcome) {
@@ -274,9 +274,9 @@ impl JoinDriver {
         publish(&self.evidence, now);
     }
 
-    fn publish_sights(&self) {
-        let now = self.seen.sights(&self.sources, &self.engine);
-        publish(&self.sights, now);
+    fn publish_source_statuses(&self) {
+        let now = self.seen.source_statuses(&self.sources, &self.engine);
+        publish(&self.source_statuses, now);
     }
 
     /// Persists the members' addresses for the next start, if a write is due.
@@ -286,7 +286,7 @@ impl JoinDriver {
             return;
         };
         match self.dir.work(move |dir| dir.store_peers(&list)).await {
-            Ok(()) => self.memory.is_stored(),
+            Ok(()) => self.memory.mark_stored(),
             Err(error) => {
                 warn!(target: "agent", error = %chain(&error),
                     "cannot store the members' addresses for the next start");

@@ -18,12 +18,12 @@ use crate::join::{Event, Token, Window};
 
 /// Random interval between rounds of connection attempts. An agent should be ready within 2 s after
 /// a fault is repaired, and the jitter keeps waiting agents from all connecting at once.
-const EVERY: Window = Window {
+const PROBE_INTERVAL: Window = Window {
     from: Duration::from_millis(500),
     to: Duration::from_millis(1_500),
 };
 /// Timeout for one connection attempt, far longer than a round trip.
-const WITHIN: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How many addresses are tried in one round; the others follow in the next.
 const AT_ONCE: usize = 16;
 
@@ -50,10 +50,10 @@ async fn answered(mut silent: Vec<SocketAddr>, host: &dyn Host) {
         return std::future::pending().await;
     }
     loop {
-        tokio::time::sleep(draw(EVERY)).await;
-        let knocks = silent.iter().take(AT_ONCE);
-        let knocks = knocks.map(|addr| timeout(WITHIN, host.connect(*addr)));
-        let answers = futures_util::future::join_all(knocks).await;
+        tokio::time::sleep(draw(PROBE_INTERVAL)).await;
+        let attempts = silent.iter().take(AT_ONCE);
+        let attempts = attempts.map(|addr| timeout(CONNECT_TIMEOUT, host.connect(*addr)));
+        let answers = futures_util::future::join_all(attempts).await;
         if answers.iter().any(|answer| matches!(answer, Ok(Ok(_)))) {
             return;
         }

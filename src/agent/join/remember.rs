@@ -13,7 +13,7 @@ const KEPT_MAX: usize = 64;
 
 /// The members in the order in which they are tried: live servers, failed servers, then other live
 /// members.
-pub(super) fn worth(members: &[Member], own: NodeId) -> Vec<Home> {
+pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<Home> {
     let others = members.iter().filter(|member| member.says.node_id != own);
     let mut ranked: Vec<(u8, SocketAddr, NodeId)> = others
         .filter_map(|member| Some((rank(member)?, member.says.gossip_addr, member.says.node_id)))
@@ -89,7 +89,10 @@ mod tests {
             member(5, false, Failed),
             member(6, true, Alive),
         ];
-        assert_eq!(worth(&members, NodeId::new(6)), [4, 2, 1].map(home));
+        assert_eq!(
+            addresses_to_store(&members, NodeId::new(6)),
+            [4, 2, 1].map(home)
+        );
     }
 
     #[test]
@@ -98,7 +101,7 @@ mod tests {
             .map(|n| member(n, false, MemberStatus::Alive))
             .collect();
         members.push(member(201, true, MemberStatus::Failed));
-        let kept = worth(&members, NodeId::new(1));
+        let kept = addresses_to_store(&members, NodeId::new(1));
         assert_eq!((kept.len(), kept.first()), (KEPT_MAX, Some(&home(201))));
     }
 }

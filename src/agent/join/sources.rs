@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use quorate_providers::Query;
 
-use super::Sight;
+use super::SourceStatus;
 use super::lookup::Source;
 use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
@@ -52,7 +52,7 @@ impl Sources {
 
     /// The discovery state before the first lookup. Every configured source counts as incomplete,
     /// because it may still list a server.
-    pub(crate) fn untold(&self) -> Evidence {
+    pub(crate) fn initial_evidence(&self) -> Evidence {
         let configured = self
             .entries
             .iter()
@@ -64,10 +64,10 @@ impl Sources {
     }
 
     /// The status of each source before its first lookup.
-    pub(crate) fn unasked(&self) -> Vec<Sight> {
+    pub(crate) fn initial_status(&self) -> Vec<SourceStatus> {
         self.entries
             .iter()
-            .map(|entry| Sight::unasked(entry.to_string()))
+            .map(|entry| SourceStatus::initial_status(entry.to_string()))
             .collect()
     }
 
@@ -214,6 +214,6 @@ mod tests {
         );
         let alone = Sources::default().with_remembered(vec![home]);
         assert!(alone.evidence(&engine).listed.is_empty());
-        assert!(alone.untold().open_sources.is_empty());
+        assert!(alone.initial_evidence().open_sources.is_empty());
     }
 }

@@ -17,7 +17,7 @@ use crate::why::{Doing, Listing, Refused, Source};
 /// The last known status of a join source. It stores timestamps, from which durations are computed
 /// on each read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sight {
+pub(crate) struct SourceStatus {
     source: Source,
     busy_at: Option<Instant>,
     failed_at: Option<Instant>,
@@ -25,9 +25,9 @@ pub(crate) struct Sight {
     listing: Option<(Listing, Instant)>,
 }
 
-impl Sight {
+impl SourceStatus {
     /// A source that has not been queried yet.
-    pub(super) fn unasked(name: String) -> Self {
+    pub(super) fn initial_status(name: String) -> Self {
         Self {
             source: Source {
                 name,
@@ -70,7 +70,7 @@ impl Sight {
 
 /// What is known about one source.
 #[derive(Debug, Default)]
-struct Memory {
+struct History {
     /// The last error in full.
     error: String,
     refused: Vec<Refused>,
@@ -84,23 +84,23 @@ struct Memory {
 
 /// What is known about all sources.
 #[derive(Debug, Default)]
-pub(super) struct Seen(BTreeMap<SourceId, Memory>);
+pub(super) struct StatusTracker(BTreeMap<SourceId, History>);
 
-impl Seen {
+impl StatusTracker {
     /// Records the details of a finished task.
     pub(super) fn note(&mut self, source: SourceId, detail: super::Detail) {
-        let memory = self.0.entry(source).or_default();
+        let history = self.0.entry(source).or_default();
         if let Some(error) = detail.error {
-            memory.error = error;
+            history.error = error;
         }
         if let Some(refused) = detail.refused {
-            memory.refused = refused;
+            history.refused = refused;
         }
         if let Some(listing) = detail.listing {
-            memory.listing = Some((listing, Instant::now()));
+            history.listing = Some((listing, Instant::now()));
         }
         if let Some(silent) = detail.silent {
-            memory.silent = silent;
+            history.silent = silent;
         }
     }
 
@@ -125,42 +125,42 @@ impl Seen {
 
     /// The addresses that accepted no connection at the last attempt.
     pub(super) fn silent(&self, source: Option<SourceId>) -> Vec<SocketAddr> {
-        let memory = source.and_then(|source| self.0.get(&source));
-        memory.map_or_else(Vec::new, |memory| memory.silent.clone())
+        let history = source.and_then(|source| self.0.get(&source));
+        history.map_or_else(Vec::new, |history| history.silent.clone())
     }
 
     /// The last error of a source in full; empty if there was none.
     pub(super) fn error(&self, source: SourceId) -> &str {
-        self.0.get(&source).map_or("", |memory| &memory.error)
+        self.0.get(&source).map_or("", |history| &history.error)
     }
 
     /// The current state of all sources.
-    pub(super) fn sights(&self, sources: &Sources, engine: &Engine) -> Vec<Sight> {
+    pub(super) fn source_statuses(&self, sources: &Sources, engine: &Engine) -> Vec<SourceStatus> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(engine.sources());
-        let none = Memory::default();
-        let sight = |(id, source): (SourceId, &crate::join::Source)| {
-            let memory = self.0.get(&id).unwrap_or(&none);
+        let none = History::default();
+        let status_of = |(id, source): (SourceId, &crate::join::Source)| {
+            let history = self.0.get(&id).unwrap_or(&none);
             let (doing, attempt) = doing(source.activity());
             let failure = source.last_failure();
-            Sight {
+            SourceStatus {
                 source: Source {
                     name: sources.name(id),
                     doing,
                     attempt,
                     busy_for: None,
                     failure,
-                    error: failure.map_or_else(String::new, |_| memory.error.clone()),
-                    refused: memory.refused.clone(),
+                    error: failure.map_or_else(String::new, |_| history.error.clone()),
+                    refused: history.refused.clone(),
                     failed_ago: None,
                     next_in: None,
                 },
-                listing: memory.listing.clone(),
-                busy_at: memory.busy_at.filter(|_| doing.is_busy()),
-                failed_at: failure.and(memory.failed_at),
-                next_at: memory.next_at.filter(|_| doing == Doing::Waiting),
+                listing: history.listing.clone(),
+                busy_at: history.busy_at.filter(|_| doing.is_busy()),
+                failed_at: failure.and(history.failed_at),
+                next_at: history.next_at.filter(|_| doing == Doing::Waiting),
             }
         };
-        numbered.map(sight).collect()
+        numbered.map(status_of).collect()
     }
 }
 

@@ -19,7 +19,7 @@ struct World {
     driver: JoinDriver,
     word: watch::Sender<ServerReason>,
     _evidence: watch::Receiver<Evidence>,
-    _sights: watch::Receiver<Vec<Sight>>,
+    _sights: watch::Receiver<Vec<SourceStatus>>,
     _end: mpsc::Receiver<End>,
 }
 
@@ -33,11 +33,11 @@ impl World {
         let lookup = Lookup::new(quorate_providers::Io::real(), 8301);
         let (word, told) = watch::channel(None);
         let (evidence, seen) = watch::channel(Evidence::default());
-        let (sights, shown) = watch::channel(Vec::new());
+        let (source_statuses, shown) = watch::channel(Vec::new());
         let (end, ends) = mpsc::channel(1);
         let mut driver = JoinDriver {
             engine: Engine::new(Policy::default(), Vec::<Kind>::new()),
-            memory: Memory::default(),
+            memory: StoredAddresses::default(),
             files: Files::new(&lookup, std::iter::empty()),
             settings: watch::channel(config).1,
             told,
@@ -52,8 +52,8 @@ impl World {
             evidence,
             end,
             work: FuturesUnordered::new(),
-            seen: Seen::default(),
-            sights,
+            seen: StatusTracker::default(),
+            source_statuses,
             joined: BTreeSet::new(),
             leaderless: Some(Instant::now()),
             was_alone: true,
@@ -72,7 +72,7 @@ impl World {
     /// A client at rest that knows a server and another client.
     fn resting() -> Self {
         let mut world = Self::new();
-        world.driver.look_at_members(&pool(Alive, Alive));
+        world.driver.check_members(&pool(Alive, Alive));
         assert!(matches!(world.driver.engine.phase(), Phase::Resting { .. }));
         world
     }
@@ -133,21 +133,21 @@ fn a_server_of_a_cluster_looks_more_often_and_one_that_founds_with_others_awaits
 #[tokio::test(start_paused = true)]
 async fn who_is_alone_looks_at_once() {
     let mut world = World::resting();
-    assert!(!world.begins_a_round(|driver| driver.look_at_members(&pool(Alive, Failed))));
+    assert!(!world.begins_a_round(|driver| driver.check_members(&pool(Alive, Failed))));
     // The engine does not rest before it has seen a member.
-    world.driver.look_at_members(&[]);
+    world.driver.check_members(&[]);
     assert_eq!(world.driver.engine.phase(), Phase::Seeking);
     let mut world = World::resting();
-    world.driver.look_at_members(&pool(Failed, Failed));
+    world.driver.check_members(&pool(Failed, Failed));
     assert_eq!(world.driver.engine.phase(), Phase::Seeking);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_lost_its_last_server_looks_at_once_though_others_are_there() {
     let mut world = World::resting();
-    assert!(world.begins_a_round(|driver| driver.look_at_members(&pool(Failed, Alive))));
+    assert!(world.begins_a_round(|driver| driver.check_members(&pool(Failed, Alive))));
     assert!(
-        !world.begins_a_round(|driver| driver.look_at_members(&pool(Failed, Alive))),
+        !world.begins_a_round(|driver| driver.check_members(&pool(Failed, Alive))),
         "once per fall"
     );
 }
@@ -161,12 +161,12 @@ async fn who_has_had_no_leader_for_ten_seconds_looks_and_not_before() {
             said: Said::plain(Reason::NoLeader),
         };
         world.word.send_replace(Some(Ok(told)));
-        world.driver.look_at_leader();
+        world.driver.check_leader();
         advance(Duration::from_millis(9_900)).await;
-        assert!(!world.begins_a_round(JoinDriver::look_at_leader));
+        assert!(!world.begins_a_round(JoinDriver::check_leader));
         if leaves {
             advance(Duration::from_millis(100)).await;
-            assert!(world.begins_a_round(JoinDriver::look_at_leader));
+            assert!(world.begins_a_round(JoinDriver::check_leader));
             continue;
         }
         // A leader returns in time, and is lost again.
@@ -174,10 +174,10 @@ async fn who_has_had_no_leader_for_ten_seconds_looks_and_not_before() {
             let said = Said::plain(word);
             let by = String::new();
             world.word.send_replace(Some(Ok(Told { by, said })));
-            world.driver.look_at_leader();
+            world.driver.check_leader();
         }
         advance(Duration::from_millis(9_900)).await;
-        assert!(!world.begins_a_round(JoinDriver::look_at_leader));
+        assert!(!world.begins_a_round(JoinDriver::check_leader));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::start::Ground;
+use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::membership::gossip_keys;
 use crate::config::Config;
@@ -13,21 +13,21 @@ use crate::types::{Announcement, Role, ServerRole};
 /// Starts gossip. `role` is set on servers.
 pub(crate) async fn start(
     config: &Config,
-    ground: &Ground,
+    base: &Base,
     role: Option<&ServerRole>,
 ) -> Result<Gossip, AgentError> {
     let announcement = Announcement {
-        node_id: ground.node_id,
+        node_id: base.node_id,
         name: config.node_name.clone(),
         datacenter: config.datacenter.clone(),
-        generation: ground.generation,
+        generation: base.generation,
         version: 0,
         gossip_addr: SocketAddr::new(config.advertise_addr, config.ports.serf_lan),
         build: env!("CARGO_PKG_VERSION").to_owned(),
-        cluster: ground.membership.cluster(),
+        cluster: base.membership.cluster(),
         role: role.map_or(Role::Client, |role| Role::Server(role.clone())),
     };
-    let (keyring, keys) = gossip_keys::open(config, &ground.dir).await?;
+    let (keyring, keys) = gossip_keys::open(config, &base.dir).await?;
     let options = Options {
         accepts_unencrypted: !config.encrypt_verify_incoming,
         sends_unencrypted: !config.encrypt_verify_outgoing,
@@ -35,16 +35,16 @@ pub(crate) async fn start(
         keyring,
     };
     let settings = GossipConfig {
-        host: Arc::clone(&ground.host),
+        host: Arc::clone(&base.host),
         bind: config.gossip_bind(),
         announcement,
         keys,
-        homes: ground.remembered.clone(),
+        homes: base.remembered.clone(),
         is_reserved: true,
         tuning: tuning(config),
     };
     let gossip = Gossip::start_with(settings, options)?;
-    ground.lives.follow(&gossip);
+    base.generations.follow(&gossip);
     Ok(gossip)
 }
 

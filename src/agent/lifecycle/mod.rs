@@ -32,9 +32,9 @@ pub struct Agent {
     tasks: Tasks,
     http_addr: Option<SocketAddr>,
     dns_addr: Option<SocketAddr>,
-    deaths: mpsc::Receiver<String>,
+    panics: mpsc::Receiver<String>,
     ends: mpsc::Receiver<End>,
-    wishes: Option<mpsc::Receiver<reload::Wish>>,
+    reload_requests: Option<mpsc::Receiver<reload::ReloadRequest>>,
 }
 
 impl Agent {
@@ -91,8 +91,8 @@ impl Agent {
     }
 
     /// Takes the receiver for reload requests. Later calls return a closed receiver.
-    fn wishes(&mut self) -> mpsc::Receiver<reload::Wish> {
-        let taken = self.wishes.take();
+    fn reload_requests(&mut self) -> mpsc::Receiver<reload::ReloadRequest> {
+        let taken = self.reload_requests.take();
         taken.unwrap_or_else(|| mpsc::channel(1).1)
     }
 
@@ -100,7 +100,7 @@ impl Agent {
     pub async fn ended(&mut self) -> End {
         tokio::select! {
             Some(end) = self.ends.recv() => end,
-            Some(task) = self.deaths.recv() => End::Failed(format!("task `{task}` panicked")),
+            Some(task) = self.panics.recv() => End::Failed(format!("task `{task}` panicked")),
             () = self.parts.gossip.ended() => End::Failed("gossip ended".to_owned()),
         }
     }

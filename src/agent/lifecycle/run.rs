@@ -11,7 +11,7 @@ use tracing::{error, info};
 use super::Agent;
 use super::systemd::Manager;
 use crate::agent::common::{AgentError, End};
-use crate::agent::running::reload::{Reload, Settings, WISHES_MAX, Wish};
+use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Settings};
 use crate::config::Config;
 
 /// How long a leave may take before the process exits anyway (as in Consul).
@@ -26,7 +26,7 @@ pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
     loop {
-        if let Some(code) = live(&mut config, &reload, &manager, &mut signals).await? {
+        if let Some(code) = run_once(&mut config, &reload, &manager, &mut signals).await? {
             info!(target: "agent", code, "exit code");
             return Ok(code);
         }
@@ -35,7 +35,7 @@ pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
 
 /// Starts the agent and returns its exit code, or `None` if it must be restarted. For a restart,
 /// `config` is updated to the most recently loaded settings.
-async fn live(
+async fn run_once(
     config: &mut Config,
     reload: &Arc<Reload>,
     manager: &Manager,
@@ -43,11 +43,11 @@ async fn live(
 ) -> Result<Option<u8>, AgentError> {
     let agent = Agent::start(config.clone()).await?;
     info!(target: "agent", "Quorate agent running!");
-    Ok(to_its_end(agent, config, reload, manager, signals).await)
+    Ok(supervise(agent, config, reload, manager, signals).await)
 }
 
 /// Handles signals and reloads until the agent exits. Returns `None` if it must be restarted.
-async fn to_its_end(
+async fn supervise(
     mut agent: Agent,
     config: &mut Config,
     reload: &Arc<Reload>,
@@ -57,19 +57,25 @@ async fn to_its_end(
     let leaves_on_term = config.leave_on_terminate;
     let leaves_on_interrupt = !config.skip_leave_on_interrupt;
     let settings = agent.settings();
-    let mut wishes = agent.wishes();
-    let hearing = hear_wishes(&settings, reload, manager, &mut wishes, &mut signals.hangup);
+    let mut reload_requests = agent.reload_requests();
+    let reloading = handle_reloads(
+        &settings,
+        reload,
+        manager,
+        &mut reload_requests,
+        &mut signals.hangup,
+    );
     manager.started();
     let attending = manager.attend(agent.why());
     let code = tokio::select! {
         end = agent.ended() => {
             if end != End::Restart {
-                manager.stopping(&end_in_words(&end));
+                manager.stopping(&describe_end(&end));
             }
             config.clone_from(&settings.now());
             return finish(agent, end).await;
         }
-        () = hearing => 1,
+        () = reloading => 1,
         () = attending => 1,
         _ = signals.terminate.recv() => {
             manager.stopping("terminated");
@@ -83,7 +89,7 @@ async fn to_its_end(
     Some(code)
 }
 
-fn end_in_words(end: &End) -> String {
+fn describe_end(end: &End) -> String {
     match end {
         End::Left => "left the cluster".to_owned(),
         End::Restart => "starting again".to_owned(),
@@ -93,11 +99,11 @@ fn end_in_words(end: &End) -> String {
 
 /// Reloads the settings on each SIGHUP and each reload request. Queued requests share one reload.
 /// Never returns.
-async fn hear_wishes(
+async fn handle_reloads(
     settings: &Arc<Settings>,
     reload: &Arc<Reload>,
     manager: &Manager,
-    wishes: &mut mpsc::Receiver<Wish>,
+    reload_requests: &mut mpsc::Receiver<ReloadRequest>,
     hangup: &mut Signal,
 ) {
     loop {
@@ -106,15 +112,15 @@ async fn hear_wishes(
             Some(()) = hangup.recv() => {
                 info!(target: "agent", signal = "hangup", "caught");
             }
-            1.. = wishes.recv_many(&mut waiting, WISHES_MAX) => {}
+            1.. = reload_requests.recv_many(&mut waiting, RELOAD_QUEUE_MAX) => {}
             else => return std::future::pending().await,
         }
         manager.reloading();
         let done = read_again(settings, reload).await;
         manager.reloaded();
-        for wish in waiting {
+        for request in waiting {
             // The requester may have stopped waiting for the result.
-            drop(wish.send(done.clone()));
+            drop(request.send(done.clone()));
         }
     }
 }
@@ -249,7 +255,7 @@ mod tests {
         agent.settings().reload(&reload).unwrap();
         agent.parts.end.try_send(End::Restart).unwrap();
         let (manager, mut signals) = (Manager::of_process(), Signals::new().unwrap());
-        let code = to_its_end(agent, &mut config, &reload, &manager, &mut signals).await;
+        let code = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
         assert_eq!(code, None);
         assert_eq!(config.node_meta["rack"], "b");
         assert_eq!(config.encrypt, settings("b", NEW).encrypt);
@@ -278,16 +284,18 @@ mod tests {
     #[tokio::test]
     async fn many_wishes_for_a_reload_wait_and_one_too_many_is_told_so() {
         let mut agent = Agent::start(settings("a", OLD)).await.unwrap();
-        let (settings, wishes) = (agent.settings(), agent.wishes());
-        let mut waiting: Vec<_> = (0..WISHES_MAX).map(|_| Box::pin(settings.wish())).collect();
-        for wish in &mut waiting {
-            assert_eq!(wish.now_or_never(), None);
+        let (settings, reload_requests) = (agent.settings(), agent.reload_requests());
+        let mut waiting: Vec<_> = (0..RELOAD_QUEUE_MAX)
+            .map(|_| Box::pin(settings.request_reload()))
+            .collect();
+        for request in &mut waiting {
+            assert_eq!(request.now_or_never(), None);
         }
         let told = |told: Option<Result<(), String>>| told.unwrap().unwrap_err();
-        let busy = told(settings.wish().now_or_never());
+        let busy = told(settings.request_reload().now_or_never());
         assert!(busy.starts_with("busy"), "{busy}");
-        drop(wishes);
-        let nobody = told(settings.wish().now_or_never());
+        drop(reload_requests);
+        let nobody = told(settings.request_reload().now_or_never());
         assert!(nobody.contains("does not reload"), "{nobody}");
         agent.stop().await;
     }

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::start::Ground;
+use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::protocol::transport::RpcTransport;
-use crate::agent::server::bootstrap::{Book, Founding, Rooms, Terms};
+use crate::agent::server::bootstrap::{BootstrapSettings, Dependencies, Founding, LedgerStore};
 use crate::agent::server::{recover, rejoin_age, removed};
 use crate::bootstrap::{Expectation, Safety};
 use crate::config::{BootstrapSafety, Config};
@@ -23,15 +23,15 @@ const RAFT_DIR: &str = "raft";
 pub(crate) struct Server {
     pub(crate) raft: Raft,
     pub(crate) listener: Listener,
-    pub(crate) terms: Terms,
-    pub(crate) book: Book,
+    pub(crate) bootstrap_settings: BootstrapSettings,
+    pub(crate) ledger_store: LedgerStore,
     pub(crate) role: ServerRole,
 }
 
 impl Server {
     /// Creates the bootstrap driver and the server port.
-    pub(crate) fn found(self, rooms: Rooms) -> (Arc<Founding>, Listener) {
-        let founding = Founding::new(self.terms, rooms, self.book);
+    pub(crate) fn into_driver(self, deps: Dependencies) -> (Arc<Founding>, Listener) {
+        let founding = Founding::new(self.bootstrap_settings, deps, self.ledger_store);
         (Arc::new(founding), self.listener)
     }
 }
@@ -40,16 +40,16 @@ impl Server {
 ///
 /// # Errors
 /// If one of them cannot be opened, or the raft log is gone.
-pub(crate) async fn open(config: &Config, ground: &Ground) -> Result<Server, AgentError> {
+pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentError> {
     let bind = SocketAddr::new(config.bind_addr, config.ports.server);
     let limits = Limits {
         drain: config.leave_drain_time,
         ..Limits::default()
     };
-    let identity = ground.identity.clone();
-    let listener = Listener::with_limits(&*ground.host, bind, identity, limits)?;
+    let identity = base.identity.clone();
+    let listener = Listener::with_limits(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
-    let prepared = ground.dir.work(|dir| {
+    let prepared = base.dir.work(|dir| {
         // Store the raft id before writing any raft file. Raft files without an id would appear to
         // belong to another server.
         recover::before_ids(dir)?;
@@ -59,51 +59,51 @@ pub(crate) async fn open(config: &Config, ground: &Ground) -> Result<Server, Age
         Ok::<_, AgentError>(raft_id)
     });
     let raft_id = prepared.await?;
-    let book = open_book(ground).await?;
-    if book.ledger().raft_cluster().is_some() {
-        let (max, now_ms) = (config.server_rejoin_age_max, ground.host.now_ms());
-        let checking = ground
+    let ledger_store = open_ledger(base).await?;
+    if ledger_store.ledger().raft_cluster().is_some() {
+        let (max, now_ms) = (config.server_rejoin_age_max, base.host.now_ms());
+        let checking = base
             .dir
             .work(move |dir| rejoin_age::check(dir, raft_id, max, now_ms));
         checking.await?;
     }
     let transport = RpcTransport {
-        pool: ground.pool.clone(),
-        speech: book.speech(),
-        lives: ground.lives.clone(),
+        pool: base.pool.clone(),
+        speech: ledger_store.speech(),
+        generations: base.generations.clone(),
     };
     let settings = RaftConfig {
         multiplier: config.raft_multiplier.into(),
         snapshot_threshold: config.raft_snapshot_threshold,
         trailing_logs: config.raft_trailing_logs,
     };
-    let storage = ground.dir.storage();
+    let storage = base.dir.storage();
     let raft = Raft::start(settings, raft_id, storage, Arc::new(transport)).await?;
-    check_log(ground, &book, &raft).await?;
+    check_log(base, &ledger_store, &raft).await?;
     let role = ServerRole {
         raft_id,
         rpc_addr,
         expect: config.bootstrap_expect,
         bootstrap: config.founds_alone(),
     };
-    let terms = terms(config, ground, &role);
+    let bootstrap_settings = bootstrap_settings(config, base, &role);
     Ok(Server {
         raft,
         listener,
-        terms,
-        book,
+        bootstrap_settings,
+        ledger_store,
         role,
     })
 }
 
 /// Refuses to start a cluster member whose raft log is gone. An empty log is accepted if the server
 /// stopped after joining its cluster but before raft's first write, since nothing was lost.
-async fn check_log(ground: &Ground, book: &Book, raft: &Raft) -> Result<(), AgentError> {
+async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Result<(), AgentError> {
     if !raft.is_pristine().await? {
-        return Ok(book.note_spoken().await?);
+        return Ok(ledger_store.remove_empty_log_marker().await?);
     }
-    if book.ledger().cluster().is_some() && !book.is_unspoken().await? {
-        let dir = ground.dir.path().map(PathBuf::from).unwrap_or_default();
+    if ledger_store.ledger().cluster().is_some() && !ledger_store.has_empty_log_marker().await? {
+        let dir = base.dir.path().map(PathBuf::from).unwrap_or_default();
         return Err(AgentError::LogLost { dir });
     }
     Ok(())
@@ -111,25 +111,25 @@ async fn check_log(ground: &Ground, book: &Book, raft: &Raft) -> Result<(), Agen
 
 /// Opens the bootstrap record and reconciles it with the cluster id, which is stored in a separate
 /// file.
-async fn open_book(ground: &Ground) -> Result<Book, AgentError> {
-    let mut book = Book::open(ground.dir.clone()).await?;
-    if book.is_wiping() {
-        wipe(ground.dir.storage()).await?;
-        let wiped = book.ledger().wiped();
-        book.write(wiped).await?;
+async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
+    let mut ledger_store = LedgerStore::open(base.dir.clone()).await?;
+    if ledger_store.is_wiping() {
+        wipe(base.dir.storage()).await?;
+        let wiped = ledger_store.ledger().wiped();
+        ledger_store.write(wiped).await?;
     }
-    match (book.ledger().cluster(), ground.former) {
-        (Some(cluster), _) => ground.membership.enter(cluster).await?,
+    match (ledger_store.ledger().cluster(), base.former) {
+        (Some(cluster), _) => base.membership.enter(cluster).await?,
         (None, Some(former)) => {
             // A client previously used this data directory. Record that its cluster exists, so that
             // this server does not bootstrap a second cluster.
-            if let Some(heard) = book.ledger().with_heard(former) {
-                book.write(heard).await?;
+            if let Some(heard) = ledger_store.ledger().with_heard(former) {
+                ledger_store.write(heard).await?;
             }
         }
         (None, None) => {}
     }
-    Ok(book)
+    Ok(ledger_store)
 }
 
 /// Deletes the raft state of a failed bootstrap proposal: one entry that was never committed, and
@@ -151,15 +151,15 @@ async fn wipe(storage: Storage) -> Result<(), AgentError> {
     })
 }
 
-fn terms(config: &Config, ground: &Ground, role: &ServerRole) -> Terms {
+fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> BootstrapSettings {
     let expectation = match (role.bootstrap, role.expect) {
         (true, _) => Expectation::Alone,
         (false, Some(expect)) => Expectation::Servers(expect),
         (false, None) => Expectation::Nothing,
     };
-    Terms {
+    BootstrapSettings {
         server: crate::bootstrap::Server {
-            node_id: ground.node_id,
+            node_id: base.node_id,
             raft_id: role.raft_id,
             name: config.node_name.clone(),
             rpc_addr: role.rpc_addr,

@@ -10,19 +10,19 @@ use crate::agent::api::server_port::ServerPort;
 use crate::agent::common::End;
 use crate::agent::common::raft_view::{RaftView, follow};
 use crate::agent::common::tasks::Tasks;
-use crate::agent::join::{self, JoinDriver, Sight, Sources};
+use crate::agent::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::agent::membership::cluster_id;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member_log, udp_check};
 use crate::agent::peers::Prober;
-use crate::agent::protocol::generations::Lives;
+use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
 use crate::agent::running::register::AgentCatalogue;
 use crate::agent::running::{Parts, register, removal};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::{addresses, metrics, rejoin_age};
-use crate::agent::why::{self, Teller};
+use crate::agent::why::{self, Publisher};
 use crate::raft::Raft;
 use crate::rpc::Listener;
 
@@ -66,7 +66,8 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
     let (services, settings) = (parts.services.clone(), parts.settings.watch());
-    let news = register::tell_news(services, router, gossip, settings, parts.raft_view.clone());
+    let news =
+        register::sync_on_changes(services, router, gossip, settings, parts.raft_view.clone());
     tasks.spawn("services-news", news);
     let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
     let catalogue = AgentCatalogue::new(
@@ -82,7 +83,12 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
 }
 
 /// Starts the tasks that run only on servers.
-pub(super) fn server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, lives: Lives) {
+pub(super) fn server(
+    parts: &Arc<Parts>,
+    tasks: &Tasks,
+    listener: Listener,
+    generations: Generations,
+) {
     let (Some(raft), Some(founding), Some(local)) =
         (&parts.raft, &parts.founding, parts.router.local())
     else {
@@ -117,7 +123,7 @@ pub(super) fn server(parts: &Arc<Parts>, tasks: &Tasks, listener: Listener, live
         local: local.clone(),
         router: Arc::clone(&parts.router),
         founding: Arc::clone(founding),
-        lives,
+        generations,
         peers: Arc::clone(&parts.peers),
         why: parts.why.clone(),
         tls: parts.tls.clone(),
@@ -154,7 +160,7 @@ pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
 }
 
 /// Starts the task that determines whether the agent is ready, and if not, why.
-pub(super) fn why(parts: &Parts, tasks: &Tasks, teller: Teller) {
+pub(super) fn why(parts: &Parts, tasks: &Tasks, publisher: Publisher) {
     let inputs = why::Inputs {
         why: parts.why.clone(),
         gossip: parts.gossip.clone(),
@@ -168,7 +174,7 @@ pub(super) fn why(parts: &Parts, tasks: &Tasks, teller: Teller) {
         host: Arc::clone(&parts.host),
         bootstrap_expect: parts.config.bootstrap_expect,
     };
-    tasks.spawn("why", why::run(inputs, teller));
+    tasks.spawn("why", why::run(inputs, publisher));
 }
 
 /// Starts the task that joins other agents.
@@ -177,7 +183,7 @@ pub(super) fn join(
     tasks: &Tasks,
     sources: Sources,
     evidence: watch::Sender<Evidence>,
-    sights: watch::Sender<Vec<Sight>>,
+    source_statuses: watch::Sender<Vec<SourceStatus>>,
 ) {
     let inputs = join::Inputs {
         settings: parts.settings.watch(),
@@ -193,6 +199,6 @@ pub(super) fn join(
     };
     tasks.spawn(
         "join",
-        JoinDriver::new(inputs, sources, evidence, sights).run(),
+        JoinDriver::new(inputs, sources, evidence, source_statuses).run(),
     );
 }

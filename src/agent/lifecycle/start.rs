@@ -18,14 +18,14 @@ use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
-use crate::agent::protocol::generations::Lives;
+use crate::agent::protocol::generations::Generations;
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
-use crate::agent::server::bootstrap::Rooms;
+use crate::agent::server::bootstrap::Dependencies;
 use crate::agent::why::Why;
 use crate::config::{Config, Mode};
 use crate::datadir::{DataDir, Home};
@@ -38,7 +38,7 @@ use crate::tls::Tls;
 use crate::types::{ClusterId, NodeId};
 
 /// The components that both servers and clients set up first.
-pub(crate) struct Ground {
+pub(crate) struct Base {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) dir: DataDir,
     pub(crate) node_id: NodeId,
@@ -47,7 +47,7 @@ pub(crate) struct Ground {
     pub(crate) identity: Identity,
     pub(crate) pool: Pool,
     /// Which process is the current one for each node id.
-    pub(crate) lives: Lives,
+    pub(crate) generations: Generations,
     /// The cluster id on disk from an earlier run.
     pub(crate) former: Option<ClusterId>,
     /// Addresses of members from the last run.
@@ -65,20 +65,21 @@ pub(crate) async fn start(
     let api = http::open(&config, &https).await?;
     let dns = Ports::bind(&config.dns, &config.datacenter).await?;
     check_addresses(&*host, &config)?;
-    let ground = lay_ground(host, &config, tls.clone()).await?;
+    let base = open_base(host, &config, tls.clone()).await?;
     let server = match config.mode {
-        Mode::Server => Some(server::open(&config, &ground).await?),
+        Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
     };
-    let gossip = gossip::start(&config, &ground, server.as_ref().map(|it| &it.role)).await?;
+    let gossip = gossip::start(&config, &base, server.as_ref().map(|it| &it.role)).await?;
     write_pid(&config)?;
-    let (tasks, deaths) = Tasks::new();
+    let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
-    let (evidence, seen) = watch::channel(sources.untold());
-    let (sights, seen_sources) = watch::channel(sources.unasked());
-    let (why, teller) = Why::new(seen_sources, ground.host.now_ms());
-    let (peers, prober) = Peers::new(gossip.clone(), ground.pool.clone());
-    let (settings, wishes) = Settings::new(config.clone(), (tls.clone(), https), gossip.clone());
+    let (evidence, seen) = watch::channel(sources.initial_evidence());
+    let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
+    let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
+    let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
+    let (settings, reload_requests) =
+        Settings::new(config.clone(), (tls.clone(), https), gossip.clone());
 
     let raft = server.as_ref().map(|server| server.raft.clone());
     let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
@@ -86,30 +87,30 @@ pub(crate) async fn start(
         Local::new(
             raft,
             gossip.clone(),
-            Arc::clone(&ground.host),
+            Arc::clone(&base.host),
             tasks.stopping(),
         )
     });
-    let (pool, hold) = (ground.pool.clone(), config.rpc_hold_timeout);
+    let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
     let founded = server.map(|server| {
-        let rooms = Rooms {
+        let deps = Dependencies {
             raft: server.raft.clone(),
             gossip: gossip.clone(),
-            pool: ground.pool.clone(),
+            pool: base.pool.clone(),
             peers: Arc::clone(&peers),
             raft_view: raft_view.clone(),
-            membership: Arc::clone(&ground.membership),
+            membership: Arc::clone(&base.membership),
             evidence: seen,
             end: end.clone(),
         };
-        server.found(rooms)
+        server.into_driver(deps)
     });
     let (founding, listener) = founded.unzip();
-    let services = services(&config, &ground, &gossip).await;
+    let services = services(&config, &base, &gossip).await;
     let parts = Arc::new(Parts {
-        dir: ground.dir.clone(),
-        membership: ground.membership,
+        dir: base.dir.clone(),
+        membership: base.membership,
         lookup: Lookup::new(io, gossip.local_addr().port()),
         gossip,
         router: Arc::new(router),
@@ -122,36 +123,36 @@ pub(crate) async fn start(
         why,
         peers,
         raft_view,
-        host: ground.host,
+        host: base.host,
         tls,
         config,
     });
     let http_addr = http::serve(api, &parts, &tasks);
     let dns_addr = dns::serve(dns, &parts, &tasks);
     if let Some(listener) = listener {
-        spawn::server(&parts, &tasks, listener, ground.lives);
+        spawn::server(&parts, &tasks, listener, base.generations);
     }
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);
-    spawn::why(&parts, &tasks, teller);
-    let sources = sources.with_remembered(ground.remembered);
-    spawn::join(&parts, &tasks, sources, evidence, sights);
+    spawn::why(&parts, &tasks, publisher);
+    let sources = sources.with_remembered(base.remembered);
+    spawn::join(&parts, &tasks, sources, evidence, source_statuses);
     Ok(Agent {
         parts,
         tasks,
         http_addr,
         dns_addr,
-        deaths,
+        panics,
         ends,
-        wishes: Some(wishes),
+        reload_requests: Some(reload_requests),
     })
 }
 
 /// The services from configuration files, and those that were registered before the restart.
-async fn services(config: &Config, ground: &Ground, gossip: &Gossip) -> Services {
+async fn services(config: &Config, base: &Base, gossip: &Gossip) -> Services {
     let keeper = DirKeeper {
-        dir: ground.dir.clone(),
-        host: Arc::clone(&ground.host),
+        dir: base.dir.clone(),
+        host: Arc::clone(&base.host),
     };
     let node = register::own_node(gossip, config);
     let services = Services::new(service_store::rules(config), node, Arc::new(keeper));
@@ -164,7 +165,7 @@ async fn services(config: &Config, ground: &Ground, gossip: &Gossip) -> Services
     services
 }
 
-async fn lay_ground(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Ground, AgentError> {
+async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Base, AgentError> {
     let dir = open_dir(&*host, config).await?;
     let (node_id, now_ms) = (config.node_id, host.now_ms());
     let derives_id = node_id.is_none() && !config.disable_host_node_id;
@@ -191,7 +192,7 @@ async fn lay_ground(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Gr
         .in_life(generation)
         .proven_by(tls);
     let pool = Pool::on(Arc::clone(&host), identity.clone(), Limits::default());
-    Ok(Ground {
+    Ok(Base {
         host,
         dir,
         node_id,
@@ -199,7 +200,7 @@ async fn lay_ground(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Gr
         membership,
         identity,
         pool,
-        lives: Lives::new(generation),
+        generations: Generations::new(generation),
         former,
         remembered,
     })

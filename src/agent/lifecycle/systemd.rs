@@ -20,9 +20,9 @@ use crate::agent::why::Why;
 
 /// Delay before resending a message after the manager's socket was full. A busy manager resumes
 /// reading within a second, and a longer delay would hold up the agent's start.
-const SAY_AGAIN_AFTER: Duration = Duration::from_secs(1);
+const RESEND_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of queued messages. Beyond this limit, the oldest are dropped.
-const OWED_MAX: usize = 32;
+const QUEUE_MAX: usize = 32;
 /// Maximum length of the status, in bytes. systemd accepts messages of 4 KiB.
 const STATUS_BYTES_MAX: usize = 2048;
 
@@ -36,9 +36,9 @@ pub(crate) struct Manager {
     /// Interval between watchdog pings; `None` if the watchdog is disabled.
     feed_every: Option<Duration>,
     /// Messages that could not be sent yet, oldest first.
-    owed: Mutex<VecDeque<String>>,
+    queue: Mutex<VecDeque<String>>,
     /// Notified when a message is left in the queue.
-    owes: Notify,
+    queued: Notify,
 }
 
 impl Manager {
@@ -68,8 +68,8 @@ impl Manager {
             to,
             // Half of the watchdog's timeout, as `sd_watchdog_enabled(3)` recommends.
             feed_every: limit.map(|limit| Duration::from_micros(limit.div_ceil(2))),
-            owed: Mutex::default(),
-            owes: Notify::new(),
+            queue: Mutex::default(),
+            queued: Notify::new(),
         }
     }
 
@@ -85,14 +85,14 @@ impl Manager {
             return std::future::pending().await;
         }
         tokio::join!(
-            self.tell_all(why.clone()),
+            self.report_status(why.clone()),
             self.feed(&why),
-            self.say_again()
+            self.resend()
         );
     }
 
     #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
-    async fn tell_all(&self, mut why: Why) {
+    async fn report_status(&self, mut why: Why) {
         why.mark();
         loop {
             self.tell(format!("STATUS={}", one_line(&why.report().line())));
@@ -118,13 +118,13 @@ impl Manager {
 
     /// Retries the queued messages until they are sent.
     #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
-    async fn say_again(&self) {
+    async fn resend(&self) {
         loop {
-            if self.owed().is_empty() {
-                self.owes.notified().await;
+            if self.queue().is_empty() {
+                self.queued.notified().await;
             }
-            tokio::time::sleep(SAY_AGAIN_AFTER).await;
-            self.pay(&mut self.owed());
+            tokio::time::sleep(RESEND_DELAY).await;
+            self.flush(&mut self.queue());
         }
     }
 
@@ -147,44 +147,44 @@ impl Manager {
 
     /// Queues a message and flushes the queue. If the manager's socket is full, the message is
     /// retried later.
-    fn tell(&self, words: String) {
+    fn tell(&self, message: String) {
         if self.to.is_none() {
             return;
         }
-        let mut owed = self.owed();
+        let mut queue = self.queue();
         // Only the newest status matters.
-        owed.retain(|old| !(old.starts_with("STATUS=") && words.starts_with("STATUS=")));
-        owed.push_back(words);
-        if owed.len() > OWED_MAX {
-            owed.pop_front();
+        queue.retain(|old| !(old.starts_with("STATUS=") && message.starts_with("STATUS=")));
+        queue.push_back(message);
+        if queue.len() > QUEUE_MAX {
+            queue.pop_front();
         }
-        self.pay(&mut owed);
-        if !owed.is_empty() {
-            self.owes.notify_one();
+        self.flush(&mut queue);
+        if !queue.is_empty() {
+            self.queued.notify_one();
         }
     }
 
     /// Sends queued messages until the manager's socket is full.
-    fn pay(&self, owed: &mut VecDeque<String>) {
-        while owed.front().is_some_and(|words| self.send(words)) {
-            owed.pop_front();
+    fn flush(&self, queue: &mut VecDeque<String>) {
+        while queue.front().is_some_and(|message| self.send(message)) {
+            queue.pop_front();
         }
     }
 
     /// Sends a message. Returns false if the socket is full and the message should be retried.
-    fn send(&self, words: &str) -> bool {
+    fn send(&self, message: &str) -> bool {
         let Some((socket, to)) = &self.to else {
             return true;
         };
-        let Err(error) = socket.send_to_addr(words.as_bytes(), to) else {
+        let Err(error) = socket.send_to_addr(message.as_bytes(), to) else {
             return true;
         };
         debug!(target: "agent", %error, "cannot send to the service manager");
         error.kind() != io::ErrorKind::WouldBlock
     }
 
-    fn owed(&self) -> MutexGuard<'_, VecDeque<String>> {
-        self.owed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self) -> MutexGuard<'_, VecDeque<String>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -217,7 +217,7 @@ fn one_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::why::Teller;
+    use crate::agent::why::Publisher;
     use crate::types::Reason;
     use crate::why::Said;
 
@@ -245,7 +245,7 @@ mod tests {
         all
     }
 
-    fn why() -> (Why, Teller) {
+    fn why() -> (Why, Publisher) {
         let (_sights, seen) = tokio::sync::watch::channel(Vec::new());
         Why::new(seen, 0)
     }
@@ -254,12 +254,12 @@ mod tests {
     async fn an_agent_is_started_before_it_serves_and_its_status_says_why_it_does_not() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
-        let (why, teller) = why();
+        let (why, publisher) = why();
         manager.started();
         assert_eq!(heard(&at), ["READY=1"]);
         let telling = async {
             for reason in [Reason::NoLeader, Reason::Ready, Reason::QuorumLost] {
-                teller.tell(Said::plain(reason), false, 0);
+                publisher.tell(Said::plain(reason), false, 0);
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
@@ -302,18 +302,18 @@ mod tests {
     async fn words_that_a_busy_manager_did_not_take_are_said_again_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
-        let (why, teller) = why();
+        let (why, publisher) = why();
         // Fill the queue of the socket.
         while manager.send("STATUS=noise") {}
         manager.started();
         manager.reloading();
         manager.reloaded();
         let attending = async {
-            teller.tell(Said::plain(Reason::NoLeader), false, 0);
-            tokio::time::sleep(SAY_AGAIN_AFTER * 3).await;
+            publisher.tell(Said::plain(Reason::NoLeader), false, 0);
+            tokio::time::sleep(RESEND_DELAY * 3).await;
             let noise = heard(&at);
-            assert!(noise.iter().all(|words| words == "STATUS=noise"));
-            tokio::time::sleep(SAY_AGAIN_AFTER * 2).await;
+            assert!(noise.iter().all(|message| message == "STATUS=noise"));
+            tokio::time::sleep(RESEND_DELAY * 2).await;
             heard(&at)
         };
         let told = tokio::select! {
@@ -322,7 +322,7 @@ mod tests {
         };
         let kinds: Vec<&str> = told
             .iter()
-            .map(|words| words.split('=').next().unwrap())
+            .map(|message| message.split('=').next().unwrap())
             .collect();
         assert_eq!(kinds, ["READY", "RELOADING", "READY", "STATUS"]);
     }
@@ -331,12 +331,12 @@ mod tests {
     async fn the_watchdog_starves_when_the_deciding_loop_hangs() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[("WATCHDOG_USEC", "2000000")]);
-        let (why, teller) = why();
+        let (why, publisher) = why();
         let fed = |at: &UnixDatagram| heard(at).iter().filter(|w| *w == "WATCHDOG=1").count();
         let turning = async {
             let mut while_turning = 0;
             for _ in 0..20 {
-                teller.tell(Said::plain(Reason::NoLeader), false, 0);
+                publisher.tell(Said::plain(Reason::NoLeader), false, 0);
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 while_turning += fed(&at);
             }
@@ -371,10 +371,10 @@ mod tests {
             for _ in 0..10_000 {
                 manager.stopping("on its way out");
             }
-            done.send(manager.owed().len()).unwrap();
+            done.send(manager.queue().len()).unwrap();
         });
-        let owed = is_done.recv_timeout(Duration::from_secs(20)).unwrap();
-        assert_eq!(owed, OWED_MAX);
+        let queue = is_done.recv_timeout(Duration::from_secs(20)).unwrap();
+        assert_eq!(queue, QUEUE_MAX);
         assert!(heard(&at).len() < 10_000);
     }
 

@@ -25,7 +25,7 @@ pub(crate) async fn run(
     evidence: watch::Receiver<Evidence>,
 ) {
     let mut members = gossip.watch();
-    conflicts::sources_heard(evidence).await;
+    conflicts::sources_tried(evidence).await;
     while membership.cluster().is_none() {
         let found = candidate(&members.borrow_and_update());
         if found.is_some() && conflicts::ambiguity(&gossip).is_some() {

@@ -23,11 +23,11 @@ pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
 /// How long an agent that was refused only once is assumed to be still running. A reported problem
 /// must clear within 10 s after its cause is gone.
-const STRANGER_FRESH: Duration = Duration::from_secs(10);
+const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
 /// Maximum time that a repeatedly refused agent is assumed to be still running. A running agent
 /// would retry within the maximum retry interval, 30 s by default.
-const STRANGER_FRESH_MAX: Duration = Duration::from_secs(40);
+const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Agents connect to servers every few
 /// seconds, so a persistent error recurs within this time.
@@ -58,28 +58,30 @@ pub(crate) fn strangers(gossip: &Gossip) -> Vec<Said> {
     let mut told = BTreeSet::new();
     let fresh = seen
         .iter()
-        .filter(|seen| is_of_a_stranger(&seen.conflict) && goes_on(seen, Instant::now()))
+        .filter(|seen| {
+            is_identity_conflict(&seen.conflict) && is_still_retrying(seen, Instant::now())
+        })
         .filter(|seen| told.insert(seen.conflict.theirs.addr));
-    fresh.map(|seen| said_of(&seen.conflict)).collect()
+    fresh.map(|seen| describe(&seen.conflict)).collect()
 }
 
-const fn is_of_a_stranger(conflict: &Conflict) -> bool {
+const fn is_identity_conflict(conflict: &Conflict) -> bool {
     use ConflictKind::{Datacenter, NodeId, NodeName};
     matches!(conflict.kind, NodeId | NodeName | Datacenter)
 }
 
 /// Whether the refused agent is probably still running. A running agent retries with backoff, so it
 /// is considered gone once its next attempt is overdue.
-fn goes_on(seen: &SeenConflict, now: Instant) -> bool {
+fn is_still_retrying(seen: &SeenConflict, now: Instant) -> bool {
     let gaps = u32::try_from(seen.count.saturating_sub(1)).unwrap_or(u32::MAX);
     let time = seen.last_seen.saturating_duration_since(seen.first_seen);
     let gap = time.checked_div(gaps).unwrap_or_default();
-    let patience = STRANGER_FRESH.saturating_add(gap.saturating_mul(2));
-    now.saturating_duration_since(seen.last_seen) < patience.min(STRANGER_FRESH_MAX)
+    let expiry = REFUSED_AGENT_TTL.saturating_add(gap.saturating_mul(2));
+    now.saturating_duration_since(seen.last_seen) < expiry.min(REFUSED_AGENT_TTL_MAX)
 }
 
 /// Describes the conflict, with advice that is correct on either side of it.
-fn said_of(conflict: &Conflict) -> Said {
+fn describe(conflict: &Conflict) -> Said {
     let what = match conflict.kind {
         ConflictKind::NodeId => "node id",
         ConflictKind::NodeName => "name",
@@ -102,7 +104,7 @@ fn said_of(conflict: &Conflict) -> Said {
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     let members = gossip.members();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
-    let refused = latest(gossip, FRESH, |seen| is_of_a_stranger(&seen.conflict));
+    let refused = latest(gossip, FRESH, |seen| is_identity_conflict(&seen.conflict));
     refused.filter(|_| !members.iter().any(is_of_it))
 }
 
@@ -118,14 +120,14 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
 }
 
 /// Waits until every join source has been queried and its addresses tried, or until the timeout.
-pub(crate) async fn sources_heard(mut evidence: watch::Receiver<Evidence>) {
+pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
-    let _heard_or_late = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
+    let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
 }
 
 /// Lets a cluster add this agent once the agent's own join sources have been tried.
 pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
-    sources_heard(evidence).await;
+    sources_tried(evidence).await;
     gossip.open();
 }
 
@@ -200,11 +202,11 @@ mod tests {
 
     #[test]
     fn the_word_about_one_that_was_refused_says_what_to_do_with_that_one() {
-        let told = said_of(&conflict(None));
+        let told = describe(&conflict(None));
         let end = "; stop the agent at 192.0.2.9:8301 or give it another node id";
         assert!(told.line.ends_with(end), "{}", told.line);
         assert_eq!(told.missing, ["s9 (192.0.2.9:8301)"]);
-        let told = said_of(&conflict(Some(RefusedBy::Third)));
+        let told = describe(&conflict(Some(RefusedBy::Third)));
         assert!(
             told.line
                 .ends_with("; stop one of the two or give it another node id")
@@ -223,7 +225,8 @@ mod tests {
                 last_seen,
                 count,
             };
-            let after = |seconds| goes_on(&seen, last_seen + Duration::from_secs(seconds));
+            let after =
+                |seconds| is_still_retrying(&seen, last_seen + Duration::from_secs(seconds));
             assert!(after(until - 1) && !after(until + 1), "{count} in {over} s");
         }
     }

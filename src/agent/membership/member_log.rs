@@ -33,8 +33,8 @@ pub(crate) async fn run(mut members: watch::Receiver<Arc<[Member]>>) {
 
 fn log_change(before: Option<Logged>, now: &Member) {
     let says = &now.says;
-    let is_new_life = before.is_none_or(|(generation, _)| generation < says.generation);
-    if before.map(|(_, status)| status) == Some(now.status) && !is_new_life {
+    let has_restarted = before.is_none_or(|(generation, _)| generation < says.generation);
+    if before.map(|(_, status)| status) == Some(now.status) && !has_restarted {
         return;
     }
     let (name, ip) = (&says.name, says.gossip_addr.ip());

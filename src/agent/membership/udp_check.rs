@@ -11,26 +11,26 @@ use crate::gossip::{Counters, Gossip};
 
 /// Interval between checks of the datagram counters. Gossip probes a member every second, so
 /// several responses are expected per interval.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of consecutive checks without a received datagram before the warning is logged, so that
 /// brief packet loss is ignored.
-const LOOKS: u32 = 2;
+const WARN_AFTER_CHECKS: u32 = 2;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(gossip: Gossip) {
-    let mut look = interval(LOOK_EVERY);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut before, mut deaf) = (Counters::default(), 0_u32);
+    let mut tick = interval(POLL_INTERVAL);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut before, mut failed_checks) = (Counters::default(), 0_u32);
     loop {
-        look.tick().await;
+        tick.tick().await;
         let now = gossip.counters();
-        deaf = if is_deaf(&before, &now) {
-            deaf.saturating_add(1)
+        failed_checks = if received_nothing(&before, &now) {
+            failed_checks.saturating_add(1)
         } else {
             0
         };
-        if deaf == LOOKS {
+        if failed_checks == WARN_AFTER_CHECKS {
             let addr = gossip.own().gossip_addr;
             warn!(target: "agent", %addr, "no datagrams of other members arrive: check whether \
                  `advertise_addr` is an address of this machine and its gossip port is open for UDP");
@@ -40,10 +40,10 @@ pub(crate) async fn run(gossip: Gossip) {
 }
 
 /// Whether this agent sent datagrams to live members and received none.
-fn is_deaf(before: &Counters, now: &Counters) -> bool {
+fn received_nothing(before: &Counters, now: &Counters) -> bool {
     let gone = now.failed.saturating_add(now.left);
-    let has_company = now.members.saturating_sub(gone) > 1;
-    has_company
+    let has_peers = now.members.saturating_sub(gone) > 1;
+    has_peers
         && now.datagrams_sent > before.datagrams_sent
         && now.datagrams_received == before.datagrams_received
 }
@@ -67,9 +67,15 @@ mod tests {
             failed,
             ..before
         };
-        assert!(is_deaf(&before, &now(20, 5, 1)));
-        assert!(!is_deaf(&before, &now(20, 6, 1)));
-        assert!(!is_deaf(&before, &now(10, 5, 1)), "it said nothing itself");
-        assert!(!is_deaf(&before, &now(20, 5, 2)), "nobody is there");
+        assert!(received_nothing(&before, &now(20, 5, 1)));
+        assert!(!received_nothing(&before, &now(20, 6, 1)));
+        assert!(
+            !received_nothing(&before, &now(10, 5, 1)),
+            "it said nothing itself"
+        );
+        assert!(
+            !received_nothing(&before, &now(20, 5, 2)),
+            "nobody is there"
+        );
     }
 }

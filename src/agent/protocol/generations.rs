@@ -15,7 +15,7 @@ use crate::types::{Member, MemberStatus, NodeId, RaftId};
 
 /// The current generation of each node, from gossip. Clones share it.
 #[derive(Debug, Clone)]
-pub(crate) struct Lives {
+pub(crate) struct Generations {
     own: u64,
     members: Arc<OnceLock<MemberWatch>>,
 }
@@ -38,7 +38,7 @@ pub(crate) enum Stale {
     Claimed,
 }
 
-impl Lives {
+impl Generations {
     /// Starts without a member list; `own` is the generation of this process.
     pub(crate) fn new(own: u64) -> Self {
         Self {
@@ -150,7 +150,10 @@ mod tests {
 
     #[test]
     fn nobody_is_heard_before_gossip_runs() {
-        let lives = Lives::new(1);
-        assert_eq!(lives.check_node(NodeId::new(1), 1), Err(Stale::Unknown));
+        let generations = Generations::new(1);
+        assert_eq!(
+            generations.check_node(NodeId::new(1), 1),
+            Err(Stale::Unknown)
+        );
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::RaftMessage;
 use super::call::{self, CallError};
-use super::generations::Lives;
+use super::generations::Generations;
 use crate::bootstrap::Speech;
 use crate::raft::{Peer, Transport, TransportError};
 use crate::rpc::{Pool, RpcError};
@@ -24,7 +24,7 @@ pub(crate) struct RpcTransport {
     /// record.
     pub(crate) speech: watch::Receiver<Option<Speech>>,
     /// Decides which process's responses are accepted for each raft id.
-    pub(crate) lives: Lives,
+    pub(crate) generations: Generations,
 }
 
 impl Transport for RpcTransport {
@@ -51,7 +51,7 @@ impl Transport for RpcTransport {
             };
             let sent = call::raft(message).send(&self.pool, to.rpc_addr, deadline);
             let answer = sent.await.map_err(translate)?;
-            match self.lives.check_raft(target, answer.generation) {
+            match self.generations.check_raft(target, answer.generation) {
                 Ok(()) => Ok(answer.message),
                 Err(stale) => Err(TransportError::Refused {
                     reason: stale.to_string(),

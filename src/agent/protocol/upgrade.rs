@@ -19,7 +19,7 @@ pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this
 
 /// Whether every server of the raft configuration can read every command of this version.
 pub(crate) fn all_read_format(members: &[Member], peers: &[PeerStatus]) -> bool {
-    behind(members, peers).is_empty()
+    outdated(members, peers).is_empty()
 }
 
 /// Like [`all_read_format`], but returns an error that names the outdated servers.
@@ -30,7 +30,7 @@ pub(crate) fn check(members: &[Member], peers: &[PeerStatus]) -> Result<(), Node
     if all_read_format(members, peers) {
         return Ok(());
     }
-    let names = behind(members, peers).join(", ");
+    let names = outdated(members, peers).join(", ");
     Err(NodeError::Failed(format!(
         "{TOO_OLD}; upgrade {names} first"
     )))
@@ -98,19 +98,19 @@ pub(crate) fn from_older(answer: Answer) -> Answer {
 }
 
 /// The names of the servers that may be unable to read a command.
-fn behind<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
+fn outdated<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
     let reads_all = |id: RaftId| {
-        let said = last_word(members, id).and_then(|says| version(&says.build));
+        let said = last_announcement(members, id).and_then(|says| version(&says.build));
         said.is_some_and(|version| version >= READS_ALL_SINCE)
     };
-    let behind = peers.iter().filter(|peer| !reads_all(peer.id));
-    behind.map(|peer| peer.peer.name.as_str()).collect()
+    let outdated = peers.iter().filter(|peer| !reads_all(peer.id));
+    outdated.map(|peer| peer.peer.name.as_str()).collect()
 }
 
 /// The last announcement of the server with this raft id.
-fn last_word(members: &[Member], id: RaftId) -> Option<&Announcement> {
-    let words = members.iter().map(|member| &*member.says);
-    words
+fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
+    let announcements = members.iter().map(|member| &*member.says);
+    announcements
         .filter(|says| says.server().is_some_and(|server| server.raft_id == id))
         .max_by_key(|says| (says.generation, says.version))
 }

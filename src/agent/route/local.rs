@@ -128,12 +128,12 @@ impl Local {
 
     async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
         let at_ms = self.host.now_ms();
-        let word = |raft_id| Removal {
+        let removal = |raft_id| Removal {
             raft_id,
             through,
             at_ms,
         };
-        voters::remove(&self.raft, peer, word).await
+        voters::remove(&self.raft, peer, removal).await
     }
 
     /// Looks up whether an operator removed the server `raft_id`. The removal is reported only once
@@ -205,7 +205,10 @@ impl Local {
         let Some(min) = read.min_index else {
             return Response::Found(self.find(read));
         };
-        let looking = Box::pin(self.stopping.run_until_cancelled(self.look(read, min)));
+        let looking = Box::pin(
+            self.stopping
+                .run_until_cancelled(self.blocking_read(read, min)),
+        );
         let Some(found) = looking.await else {
             return Response::NotLeader;
         };
@@ -281,7 +284,7 @@ impl Local {
     }
 
     /// Blocks until the query's index exceeds `min` or the wait time expires, then runs the query.
-    async fn look(&self, read: &Read, min: u64) -> Found {
+    async fn blocking_read(&self, read: &Read, min: u64) -> Found {
         let until = Instant::now() + read.wait;
         let watch = self.raft.watch(&read.query);
         while self.raft.state().index_of(&read.query) <= min

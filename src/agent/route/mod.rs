@@ -55,7 +55,7 @@ pub(crate) struct Router {
     clippy::large_enum_variant,
     reason = "a box would cost every request an allocation"
 )]
-enum Try {
+enum Attempt {
     Answer(Response),
     Again(NodeError),
     Fatal(NodeError),
@@ -97,9 +97,9 @@ impl Router {
         loop {
             let leader = self.local.as_ref().and_then(Local::leader);
             let last = match self.attempt(&request, deadline).await {
-                Try::Answer(response) => return Ok(response),
-                Try::Fatal(error) => return Err(error),
-                Try::Again(error) => error,
+                Attempt::Answer(response) => return Ok(response),
+                Attempt::Fatal(error) => return Err(error),
+                Attempt::Again(error) => error,
             };
             if Instant::now() + pause >= deadline || self.is_stopping() {
                 return Err(last);
@@ -143,14 +143,14 @@ impl Router {
         let _either_is_fine = timeout_at(until, changed).await;
     }
 
-    async fn attempt(&self, request: &Request, deadline: Instant) -> Try {
+    async fn attempt(&self, request: &Request, deadline: Instant) -> Attempt {
         let Some(local) = &self.local else {
             return Box::pin(self.attempt_as_client(request, deadline)).await;
         };
         match local.answer(request).await {
             Response::NotLeader => match local.leader() {
                 Some(leader) => Box::pin(self.ask_leader(local, leader, request, deadline)).await,
-                None => Try::Again(NodeError::NoLeader),
+                None => Attempt::Again(NodeError::NoLeader),
             },
             response => verdict(response),
         }
@@ -162,7 +162,7 @@ impl Router {
         leader: SocketAddr,
         request: &Request,
         deadline: Instant,
-    ) -> Try {
+    ) -> Attempt {
         let sent = self.send(leader, request, true, deadline);
         if request.is_change() {
             return sent.await;
@@ -170,13 +170,13 @@ impl Router {
         // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
         tokio::select! {
             tried = sent => tried,
-            () = local.leader_changed(Some(leader)) => Try::Again(NodeError::NoLeader),
+            () = local.leader_changed(Some(leader)) => Attempt::Again(NodeError::NoLeader),
         }
     }
 
-    async fn attempt_as_client(&self, request: &Request, deadline: Instant) -> Try {
+    async fn attempt_as_client(&self, request: &Request, deadline: Instant) -> Attempt {
         let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
-            return Try::Fatal(NodeError::NoServers);
+            return Attempt::Fatal(NodeError::NoServers);
         };
         let sent = self.send(server.addr, request, false, deadline);
         let tried = if request.is_change() {
@@ -185,11 +185,11 @@ impl Router {
             // Reads are safe to retry, so abandon this attempt if the server hangs or is gone.
             tokio::select! {
                 tried = sent => tried,
-                () = self.gone(server.addr) => Try::Again(NodeError::NoLeader),
-                () = self.silent(server) => Try::Again(NodeError::NoLeader),
+                () = self.gone(server.addr) => Attempt::Again(NodeError::NoLeader),
+                () = self.silent(server) => Attempt::Again(NodeError::NoLeader),
             }
         };
-        if !matches!(tried, Try::Answer(_)) {
+        if !matches!(tried, Attempt::Answer(_)) {
             self.peers.table(|table, _| table.demote(server.to));
         }
         tried
@@ -229,7 +229,7 @@ impl Router {
 
     /// Whether this agent may write its own node to the catalogue. A server that left, or has not
     /// been added to raft yet, may not.
-    pub(crate) fn is_welcome(&self) -> bool {
+    pub(crate) fn may_register(&self) -> bool {
         self.local.as_ref().is_none_or(Local::is_peer)
     }
 
@@ -249,57 +249,57 @@ impl Router {
         request: &Request,
         is_last_hop: bool,
         deadline: Instant,
-    ) -> Try {
+    ) -> Attempt {
         let envelope = Envelope {
             is_last_hop,
             request: request.clone(),
         };
         let payload = match protocol::encode(&envelope) {
             Ok(payload) => payload,
-            Err(error) => return Try::Fatal(NodeError::Failed(error.to_string())),
+            Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
         };
         // The receiver retries for as long as this agent does. Wait slightly longer, so that its
         // error arrives before the local timeout. A request that may be forwarded gets more slack,
         // so that the last server's error, which is the most precise, can still arrive.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
-        let patience = deadline.saturating_duration_since(Instant::now()) + slack;
-        let answer = match self.pool.call(to, payload, patience).await {
+        let timeout = deadline.saturating_duration_since(Instant::now()) + slack;
+        let answer = match self.pool.call(to, payload, timeout).await {
             Ok(answer) => answer,
             Err(error) => return after_failure(request, to, &error),
         };
         match protocol::decode(&answer) {
             Ok(response) => verdict(response),
-            Err(error) => Try::Fatal(NodeError::Failed(format!("answer of {to}: {error}"))),
+            Err(error) => Attempt::Fatal(NodeError::Failed(format!("answer of {to}: {error}"))),
         }
     }
 }
 
 /// Classifies a response. "No leader" is retryable, because the request was not executed.
-fn verdict(response: Response) -> Try {
+fn verdict(response: Response) -> Attempt {
     match response {
         Response::NotLeader | Response::Failed(NodeError::NoLeader) => {
-            Try::Again(NodeError::NoLeader)
+            Attempt::Again(NodeError::NoLeader)
         }
-        Response::Failed(error) => Try::Fatal(error),
-        response => Try::Answer(response),
+        Response::Failed(error) => Attempt::Fatal(error),
+        response => Attempt::Answer(response),
     }
 }
 
 /// Decides whether a request may be retried after an RPC error.
-fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Try {
+fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt {
     let text = NodeError::Failed(format!("rpc error making call to {to}: {error}"));
     match (error.outcome(), request) {
-        (Outcome::NotSent, _) => Try::Again(NodeError::NoLeader),
-        (Outcome::Unknown, Request::Write(_)) => Try::Fatal(NodeError::Failed(format!(
+        (Outcome::NotSent, _) => Attempt::Again(NodeError::NoLeader),
+        (Outcome::Unknown, Request::Write(_)) => Attempt::Fatal(NodeError::Failed(format!(
             "the write may or may not have been done: {to} went away while it was under way \
              ({error}); read the key before writing again"
         ))),
         (Outcome::Unknown, request) if request.is_change() => {
-            Try::Fatal(NodeError::Failed(format!(
+            Attempt::Fatal(NodeError::Failed(format!(
                 "the change may or may not have been made: {to} went away while it was under way \
              ({error}); look at the raft configuration before asking again"
             )))
         }
-        _ => Try::Again(text),
+        _ => Attempt::Again(text),
     }
 }

@@ -19,26 +19,26 @@ use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::{Session, SessionId};
 
 /// A session expires after this multiple of its TTL without renewal.
-const LIVES: u32 = 2;
+const TTL_MULTIPLIER: u32 = 2;
 
 /// Delay after a failed write, and minimum interval between scans of all sessions.
-const REST: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The expiry deadline of each session that has a TTL.
 #[derive(Debug, Default)]
 pub(crate) struct SessionTimers {
-    ends: Mutex<Ends>,
+    deadlines: Mutex<Deadlines>,
     /// Notified when a deadline is set, since it may now be the earliest.
     changed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Ends {
+struct Deadlines {
     by_session: HashMap<SessionId, Instant>,
     in_order: BTreeSet<(Instant, SessionId)>,
 }
 
-impl Ends {
+impl Deadlines {
     fn set(&mut self, id: SessionId, end: Instant) {
         self.remove(id);
         self.by_session.insert(id, end);
@@ -56,22 +56,22 @@ impl SessionTimers {
     /// Restarts the expiry timer of a session that was created or renewed.
     pub(crate) fn renew(&self, session: &Session) {
         if let Some(ttl) = session.ttl {
-            let end = Instant::now() + ttl * LIVES;
-            lock(&self.ends).set(session.id, end);
+            let end = Instant::now() + ttl * TTL_MULTIPLIER;
+            lock(&self.deadlines).set(session.id, end);
             self.changed.notify_one();
         }
     }
 
     /// Returns an expired session, or else `Err` with the earliest deadline, if any.
     fn next(&self) -> Result<SessionId, Option<Instant>> {
-        match lock(&self.ends).in_order.first() {
+        match lock(&self.deadlines).in_order.first() {
             Some((end, id)) if *end <= Instant::now() => Ok(*id),
             first => Err(first.map(|(end, _)| *end)),
         }
     }
 
     fn forget(&self, id: SessionId) {
-        lock(&self.ends).remove(id);
+        lock(&self.deadlines).remove(id);
     }
 }
 
@@ -82,7 +82,7 @@ pub(crate) async fn run(
     timers: Arc<SessionTimers>,
 ) {
     while until(&mut view, |view| view.is_leader).await {
-        *lock(&timers.ends) = Ends::default();
+        *lock(&timers.deadlines) = Deadlines::default();
         tokio::select! {
             () = adopt(&raft, &timers) => {}
             () = lead(&raft, &timers) => {}
@@ -98,11 +98,11 @@ async fn adopt(raft: &Raft, timers: &SessionTimers) {
     let watch = raft.watch(&Query::Sessions(SessionsOf::All));
     loop {
         for session in sessions(raft, SessionsOf::All) {
-            if !lock(&timers.ends).by_session.contains_key(&session.id) {
+            if !lock(&timers.deadlines).by_session.contains_key(&session.id) {
                 timers.renew(&session);
             }
         }
-        sleep(REST).await;
+        sleep(RETRY_DELAY).await;
         watch.changed().await;
     }
 }
@@ -124,7 +124,7 @@ async fn end(raft: &Raft, timers: &SessionTimers, id: SessionId) {
     if let Some(session) = sessions(raft, SessionsOf::Id(id)).pop() {
         if let Err(error) = raft.write(Command::EndSession(id)).await {
             warn!(target: "agent.server", session = %id, %error, "cannot end the expired session, will retry");
-            return sleep(REST).await;
+            return sleep(RETRY_DELAY).await;
         }
         info!(target: "agent.server", session = %id, node = session.node, "session expired");
     }
@@ -183,7 +183,7 @@ mod tests {
         let (view, seen) = watch::channel(RaftView::default());
         tokio::spawn(crate::agent::common::raft_view::follow(raft.clone(), view));
         tokio::spawn(run(raft.clone(), seen, Arc::default()));
-        sleep(REST * 2).await;
+        sleep(RETRY_DELAY * 2).await;
         let node = crate::state::NodeRecord {
             id: crate::types::NodeId::new(1),
             name: "n".parse().unwrap(),

@@ -28,7 +28,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 pub(crate) async fn remove(
     raft: &Raft,
     name: &PeerName,
-    word: impl FnOnce(RaftId) -> Removal,
+    removal: impl FnOnce(RaftId) -> Removal,
 ) -> Response {
     let status = raft.status();
     if !status.is_leader() {
@@ -39,12 +39,12 @@ pub(crate) async fn remove(
         Ok(None) => return failed(not_found(name)),
         Err(error) => return failed(error),
     };
-    if let Err(error) = spared(raft, id).await {
+    if let Err(error) = confirm_quorum_without(raft, id).await {
         return failed(error);
     }
     info!(target: "agent.server", id = %id, name = %called, reason = "operator",
         "removing server from the raft configuration");
-    match raft.write(Command::RemoveServer(word(id))).await {
+    match raft.write(Command::RemoveServer(removal(id))).await {
         Ok(_noted) => {}
         Err(WriteError::NotLeader { .. }) => return Response::NotLeader,
         Err(error) => return failed(NodeError::Failed(error.to_string())),
@@ -145,17 +145,17 @@ fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus
 
 /// Checks that the remaining servers have a quorum. Only responses received after this call count,
 /// because a server that responded earlier may have died since.
-async fn spared(raft: &Raft, goes: RaftId) -> Result<(), NodeError> {
+async fn confirm_quorum_without(raft: &Raft, removed: RaftId) -> Result<(), NodeError> {
     let asked = Instant::now();
     let mut status = raft.watch_status();
-    let can_go = |status: &Status| check(status, goes, asked.elapsed()).is_ok();
-    let _heard_or_late = timeout(ANSWERS_WITHIN, status.wait_for(can_go)).await;
-    check(&raft.status(), goes, asked.elapsed())
+    let can_go = |status: &Status| check(status, removed, asked.elapsed()).is_ok();
+    let _done_or_timed_out = timeout(ANSWERS_WITHIN, status.wait_for(can_go)).await;
+    check(&raft.status(), removed, asked.elapsed())
 }
 
 /// Checks that the voters that responded in the last `within` form a quorum without the server
 /// being removed. A learner can always be removed.
-fn check(status: &Status, goes: RaftId, within: Duration) -> Result<(), NodeError> {
+fn check(status: &Status, removed: RaftId, within: Duration) -> Result<(), NodeError> {
     let voters: BTreeSet<RaftId> = status.voters().map(|voter| voter.id).collect();
     let answers = |voter: &&PeerStatus| {
         let is_fresh = |ago: Duration| ago <= within;
@@ -166,11 +166,11 @@ fn check(status: &Status, goes: RaftId, within: Duration) -> Result<(), NodeErro
         .filter(answers)
         .map(|voter| voter.id)
         .collect();
-    if !voters.contains(&goes) || may_go(&voters, &answering, goes) {
+    if !voters.contains(&removed) || may_go(&voters, &answering, removed) {
         return Ok(());
     }
     let left = voters.len().saturating_sub(1);
-    let answer = answering.iter().filter(|voter| **voter != goes).count();
+    let answer = answering.iter().filter(|voter| **voter != removed).count();
     Err(NodeError::Failed(format!(
         "without it {left} voters would be left, of which {answer} answer: no quorum; bring the \
          others back or add servers first"

@@ -21,10 +21,10 @@ use crate::raft::{Raft, Status};
 use crate::types::{MemberStatus, RaftId};
 
 /// How often a leaving server asks whether it has been removed from raft.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a leaving server waits to be removed from raft (as in Consul).
-const PATIENCE: Duration = Duration::from_secs(5);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Delay before a leaving leader retries the leadership transfer. It is short because a stalled
 /// voter recovers within seconds or not at all, and retries are cheap.
@@ -42,7 +42,7 @@ impl Parts {
     /// changed), or if the server has left gossip but is still a voter.
     pub(crate) async fn leave(&self, force: bool) -> Result<Vec<String>, NodeError> {
         if !force {
-            self.check_rest().await?;
+            self.check_remaining_quorum().await?;
         }
         info!(target: "agent", is_server = self.raft.is_some(), "starting leave");
         self.why.leave();
@@ -65,12 +65,12 @@ impl Parts {
         Err(NodeError::Failed(format!(
             "it has left, but was not removed as voter within {} s: start it again, or take it out by \
              `quorate operator raft remove-peer` at a server that has a leader",
-            PATIENCE.as_secs()
+            REMOVAL_TIMEOUT.as_secs()
         )))
     }
 
     /// Refuses the leave if the remaining servers would have no live majority.
-    async fn check_rest(&self) -> Result<(), NodeError> {
+    async fn check_remaining_quorum(&self) -> Result<(), NodeError> {
         let Some(raft) = &self.raft else {
             return Ok(());
         };
@@ -109,7 +109,7 @@ impl Parts {
             Some(_) => {}
             None => self.why.tell("handing leadership over".to_owned()),
         }
-        match raft.step_down(self.heir(&raft.status())).await {
+        match raft.step_down(self.successor(&raft.status())).await {
             Ok(is_settled) => {
                 *failed = None;
                 handed_over(is_settled);
@@ -129,7 +129,7 @@ impl Parts {
 
     /// Picks the next leader: the responsive voter with the longest log that is not leaving. `None`
     /// if there is no such voter, in which case any voter will do.
-    fn heir(&self, status: &Status) -> Option<RaftId> {
+    fn successor(&self, status: &Status) -> Option<RaftId> {
         let servers = servers(&self.gossip.members());
         let stays = |peer: &&Peer| {
             let mut alive = servers.iter().filter(|s| s.status == MemberStatus::Alive);
@@ -139,8 +139,8 @@ impl Parts {
         let others = peers
             .iter()
             .filter(|peer| peer.is_voter && peer.raft_id != status.id);
-        let heir = others.filter(stays).max_by_key(|peer| peer.matched)?;
-        Some(heir.raft_id)
+        let successor = others.filter(stays).max_by_key(|peer| peer.matched)?;
+        Some(successor.raft_id)
     }
 
     /// Records the leave, so that the next start does not join the old members unless
@@ -166,17 +166,17 @@ impl Parts {
             while !is_alone() && self.is_in_configuration(own).await {
                 // Another server that leaves may have handed leadership to this one.
                 self.hand_over(raft, &mut failed).await;
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        let is_out = tokio::time::timeout(PATIENCE, gone).await.is_ok();
+        let is_out = tokio::time::timeout(REMOVAL_TIMEOUT, gone).await.is_ok();
         if is_out {
             self.why.tell("removed as voter".to_owned());
         } else {
             warn!(target: "agent.server", "failed to leave raft configuration gracefully, timeout");
             self.why.tell(format!(
                 "not removed as voter within {} s; see `quorate operator raft remove-peer`",
-                PATIENCE.as_secs()
+                REMOVAL_TIMEOUT.as_secs()
             ));
         }
         is_out

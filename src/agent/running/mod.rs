@@ -86,7 +86,7 @@ impl Parts {
     }
 
     /// Joins an address given by an operator. The agent's own address does not count as a join.
-    pub(crate) async fn join_by_hand(&self, address: &str) -> Result<usize, NodeError> {
+    pub(crate) async fn join_manually(&self, address: &str) -> Result<usize, NodeError> {
         let parsed: Address = address
             .parse()
             .map_err(|error| NodeError::Invalid(format!("{error}")))?;

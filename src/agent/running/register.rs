@@ -29,10 +29,10 @@ use crate::state::{
 use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
 
 /// How long a blocking read of another node waits for a change.
-const LOOK_WITHIN: Duration = Duration::from_mins(5);
+const BLOCKING_WAIT: Duration = Duration::from_mins(5);
 /// When the servers or the leader change, all agents notice at once. Each compares its services
 /// with the catalogue at a random moment within this time, as in Consul.
-const NEWS_WITHIN: Duration = Duration::from_secs(3);
+const SYNC_JITTER: Duration = Duration::from_secs(3);
 
 /// Access to the catalogue through this agent's router.
 #[derive(Debug)]
@@ -78,7 +78,7 @@ impl AgentCatalogue {
             query,
             consistency: Consistency::Default,
             min_index: newer_than,
-            wait: LOOK_WITHIN,
+            wait: BLOCKING_WAIT,
         };
         self.router.ask(call::read(read)).await
     }
@@ -114,7 +114,7 @@ impl Catalogue for AgentCatalogue {
         async {
             self.router.servers_known().await;
             let (mut view, mut members) = (self.raft_view.clone(), self.gossip.watch());
-            while !self.router.is_welcome() || self.is_leaving() {
+            while !self.router.may_register() || self.is_leaving() {
                 tokio::select! {
                     Ok(()) = view.changed() => {}
                     Ok(()) = members.changed() => {}
@@ -180,7 +180,7 @@ impl Catalogue for AgentCatalogue {
 
 /// Triggers a catalogue sync when the servers, the leader or the settings change, and passes
 /// reloaded service definitions to `services`.
-pub(crate) async fn tell_news(
+pub(crate) async fn sync_on_changes(
     services: Services,
     router: Arc<Router>,
     gossip: Gossip,
@@ -211,7 +211,7 @@ pub(crate) async fn tell_news(
         let now = (servers(), view.borrow().leader);
         if now != known {
             known = now;
-            let pause = NEWS_WITHIN.mul_f64(rand::rng().random());
+            let pause = SYNC_JITTER.mul_f64(rand::rng().random());
             sleep(pause).await;
             services.look_again();
         }

@@ -31,16 +31,16 @@ impl fmt::Debug for Reload {
 
 /// Maximum number of queued reload requests, slightly above the limit on API connections per client
 /// address. Requests that arrive during a reload share the next reload.
-pub(crate) const WISHES_MAX: usize = 256;
+pub(crate) const RELOAD_QUEUE_MAX: usize = 256;
 
 /// A reload request, with the channel for its result.
-pub(crate) type Wish = oneshot::Sender<Result<(), String>>;
+pub(crate) type ReloadRequest = oneshot::Sender<Result<(), String>>;
 
 /// The current settings, and the queue of reload requests.
 #[derive(Debug)]
 pub(crate) struct Settings {
     now: watch::Sender<Arc<Config>>,
-    wishes: mpsc::Sender<Wish>,
+    reload_requests: mpsc::Sender<ReloadRequest>,
     tls: Tls,
     /// The certificates of the API.
     https: Tls,
@@ -54,12 +54,12 @@ impl Settings {
         config: Config,
         (tls, https): (Tls, Tls),
         gossip: Gossip,
-    ) -> (Self, mpsc::Receiver<Wish>) {
-        let (wishes, arrive) = mpsc::channel(WISHES_MAX);
+    ) -> (Self, mpsc::Receiver<ReloadRequest>) {
+        let (reload_requests, arrive) = mpsc::channel(RELOAD_QUEUE_MAX);
         let now = watch::Sender::new(Arc::new(config));
         let settings = Self {
             now,
-            wishes,
+            reload_requests,
             tls,
             https,
             gossip,
@@ -82,13 +82,15 @@ impl Settings {
     /// # Errors
     /// If the settings are invalid, too many requests are queued, or the program that embeds this
     /// agent does not support reloading.
-    pub(crate) async fn wish(&self) -> Result<(), String> {
+    pub(crate) async fn request_reload(&self) -> Result<(), String> {
         let (done, told) = oneshot::channel();
         let nobody = || "this agent was started by a program that does not reload".to_owned();
-        self.wishes.try_send(done).map_err(|error| match error {
-            TrySendError::Full(_) => "busy: too many wait for a reload, ask again".to_owned(),
-            TrySendError::Closed(_) => nobody(),
-        })?;
+        self.reload_requests
+            .try_send(done)
+            .map_err(|error| match error {
+                TrySendError::Full(_) => "busy: too many wait for a reload, ask again".to_owned(),
+                TrySendError::Closed(_) => nobody(),
+            })?;
         told.await.map_err(|_ended| nobody())?
     }
 

@@ -27,10 +27,10 @@ const NOTE_EVERY: Duration = Duration::from_hours(1);
 /// How often the server checks for a jump of the system clock. A machine without a clock battery
 /// jumps forward when it syncs its time. If it loses power before the next check, the stored
 /// timestamp looks too old at the next start.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// If wall clock and monotonic clock differ by more than this, the wall clock was changed. Clocks
 /// do not drift this far in an hour, and one minute does not matter for the age of a server.
-const SET_BY: Duration = Duration::from_mins(1);
+const CLOCK_JUMP_MIN: Duration = Duration::from_mins(1);
 
 /// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
 /// back, or if the record is missing, as in data directories of older versions. Does blocking I/O.
@@ -66,9 +66,9 @@ pub(crate) async fn run(dir: DataDir, host: Arc<dyn Host>) {
         let (noted, noted_ms) = (Instant::now(), host.now_ms());
         note(&dir, noted_ms).await;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let passed = noted.elapsed();
-            if passed >= NOTE_EVERY || was_set(noted_ms, host.now_ms(), passed) {
+            if passed >= NOTE_EVERY || clock_jumped(noted_ms, host.now_ms(), passed) {
                 break;
             }
         }
@@ -83,12 +83,12 @@ pub(crate) async fn note(dir: &DataDir, now_ms: u64) {
 }
 
 /// Whether the wall clock was changed between two readings that are `passed` apart.
-fn was_set(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
+fn clock_jumped(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
     let (then, now) = (
         Duration::from_millis(then_ms),
         Duration::from_millis(now_ms),
     );
-    now.abs_diff(then.saturating_add(passed)) > SET_BY
+    now.abs_diff(then.saturating_add(passed)) > CLOCK_JUMP_MIN
 }
 
 #[cfg(test)]
@@ -133,7 +133,7 @@ mod tests {
             (0, true),
         ];
         for (now, set) in rows {
-            assert_eq!(was_set(hour, now, passed), set, "{now}");
+            assert_eq!(clock_jumped(hour, now, passed), set, "{now}");
         }
     }
 

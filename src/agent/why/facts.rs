@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::peers::{leader_unreached, port_unreached};
-use super::{Sight, Why};
+use super::{SourceStatus, Why};
 use crate::agent::common::members::{alive_servers, is_alone, other_servers};
 use crate::agent::common::raft_view::RaftView;
 use crate::agent::membership::cluster_id::Membership;
@@ -23,7 +23,7 @@ use crate::why::{Facts, Said, Voter};
 
 /// How long a gossip key mismatch is reported after it last happened. A joining agent retries
 /// within the maximum retry interval, 30 s by default.
-const KEY_NEWS: Duration = Duration::from_secs(40);
+const KEY_MISMATCH_TTL: Duration = Duration::from_secs(40);
 
 /// Where the facts come from.
 #[derive(Debug)]
@@ -99,7 +99,13 @@ impl Gatherer {
             servers,
             gone: gone(&members),
             told: inputs.peers.reason().borrow().clone(),
-            sources: inputs.why.sights.borrow().iter().map(Sight::now).collect(),
+            sources: inputs
+                .why
+                .source_statuses
+                .borrow()
+                .iter()
+                .map(SourceStatus::now)
+                .collect(),
         }
     }
 
@@ -128,7 +134,8 @@ impl Gatherer {
             self.turned_key = turned;
             self.turned_key_at = Some(Instant::now());
         }
-        self.turned_key_at.is_some_and(|at| at.elapsed() < KEY_NEWS)
+        self.turned_key_at
+            .is_some_and(|at| at.elapsed() < KEY_MISMATCH_TTL)
     }
 
     fn servers(&self, members: &[Member]) -> Vec<String> {
@@ -264,9 +271,9 @@ mod tests {
         let mut gatherer = gatherer();
         assert!(!gatherer.is_called_with_another_key(0));
         assert!(gatherer.is_called_with_another_key(1));
-        tokio::time::advance(KEY_NEWS.saturating_sub(Duration::from_secs(1))).await;
+        tokio::time::advance(KEY_MISMATCH_TTL.saturating_sub(Duration::from_secs(1))).await;
         assert!(gatherer.is_called_with_another_key(2));
-        tokio::time::advance(KEY_NEWS.saturating_sub(Duration::from_secs(1))).await;
+        tokio::time::advance(KEY_MISMATCH_TTL.saturating_sub(Duration::from_secs(1))).await;
         assert!(gatherer.is_called_with_another_key(2));
         tokio::time::advance(Duration::from_secs(1)).await;
         assert!(!gatherer.is_called_with_another_key(2));

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 
 use crate::agent::common::lock;
 use crate::agent::common::raft_view::RaftView;
-use crate::agent::join::Sight;
+use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::types::{Reason, Stage};
 use crate::why::{Listing, Report, Said, decide};
@@ -29,10 +29,10 @@ pub(crate) use peers::of_servers;
 
 /// Polling interval while the agent is not ready, for inputs that send no change notification.
 /// Health checks and the service manager must learn of a change well within a second.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Polling interval while the agent is ready. Only an unresponsive leader port needs polling then;
 /// every other change sends a notification.
-const LOOK_EVERY_READY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
 /// The liveness check fails if the readiness loop has not run for this long. A busy machine delays
 /// an iteration by one or two seconds, a hang by far more.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
@@ -43,7 +43,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The published readiness status, and when its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Shown {
+pub(crate) struct Published {
     said: Said,
     since: Instant,
     since_ms: u64,
@@ -54,9 +54,9 @@ pub(crate) struct Shown {
 /// status.
 #[derive(Debug, Clone)]
 pub(crate) struct Why {
-    shown: watch::Receiver<Shown>,
-    sights: watch::Receiver<Vec<Sight>>,
-    pulse: watch::Receiver<Instant>,
+    shown: watch::Receiver<Published>,
+    source_statuses: watch::Receiver<Vec<SourceStatus>>,
+    heartbeat: watch::Receiver<Instant>,
     /// The steps of a leave or a stop so far, one line each; `None` before it begins.
     leaving: Arc<watch::Sender<Option<Vec<String>>>>,
     /// Set if this server was removed from its cluster.
@@ -65,37 +65,40 @@ pub(crate) struct Why {
 
 /// The sending side of [`Why`], owned by the readiness loop.
 #[derive(Debug)]
-pub(crate) struct Teller {
-    shown: watch::Sender<Shown>,
-    pulse: watch::Sender<Instant>,
+pub(crate) struct Publisher {
+    shown: watch::Sender<Published>,
+    heartbeat: watch::Sender<Instant>,
     /// The last logged reason and its time; `None` before the first line.
     logged: Mutex<Option<(Said, Instant)>>,
 }
 
 impl Why {
     /// Starts with the reason `Starting`. `now_ms` is the current wall-clock time.
-    pub(crate) fn new(sights: watch::Receiver<Vec<Sight>>, now_ms: u64) -> (Self, Teller) {
-        let (shown, seen) = watch::channel(Shown {
+    pub(crate) fn new(
+        source_statuses: watch::Receiver<Vec<SourceStatus>>,
+        now_ms: u64,
+    ) -> (Self, Publisher) {
+        let (shown, seen) = watch::channel(Published {
             said: Said::plain(Reason::Starting),
             since: Instant::now(),
             since_ms: now_ms,
             is_formed: false,
         });
-        let (pulse, felt) = watch::channel(Instant::now());
+        let (heartbeat, last_heartbeat) = watch::channel(Instant::now());
         let why = Self {
             shown: seen,
-            sights,
-            pulse: felt,
+            source_statuses,
+            heartbeat: last_heartbeat,
             leaving: Arc::new(watch::Sender::new(None)),
             removed: Arc::new(watch::Sender::new(None)),
         };
         let logged = Mutex::new(None);
-        let teller = Teller {
+        let publisher = Publisher {
             shown,
-            pulse,
+            heartbeat,
             logged,
         };
-        (why, teller)
+        (why, publisher)
     }
 
     /// Reports that the agent is stopping or leaving.
@@ -135,25 +138,34 @@ impl Why {
             since_ms: shown.since_ms,
             is_formed: shown.is_formed,
             is_live: self.is_live(),
-            sources: self.sights.borrow().iter().map(Sight::now).collect(),
+            sources: self
+                .source_statuses
+                .borrow()
+                .iter()
+                .map(SourceStatus::now)
+                .collect(),
             said: shown.said,
         }
     }
 
     /// The last successful lookup of each join source.
     pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
-        self.sights.borrow().iter().map(Sight::listing).collect()
+        self.source_statuses
+            .borrow()
+            .iter()
+            .map(SourceStatus::listing)
+            .collect()
     }
 
     /// Resolves at the next change of the readiness status or of a join source's state.
     pub(crate) fn news(&self) -> impl Future<Output = ()> + use<> {
-        let (mut shown, mut sights) = (self.shown.clone(), self.sights.clone());
+        let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
         shown.mark_unchanged();
-        sights.mark_unchanged();
+        source_statuses.mark_unchanged();
         async move {
             tokio::select! {
                 Ok(()) = shown.changed() => {}
-                Ok(()) = sights.changed() => {}
+                Ok(()) = source_statuses.changed() => {}
                 else => std::future::pending().await,
             }
         }
@@ -166,7 +178,7 @@ impl Why {
 
     /// Whether the readiness loop has run recently.
     pub(crate) fn is_live(&self) -> bool {
-        self.pulse.borrow().elapsed() < LIVE_WITHIN
+        self.heartbeat.borrow().elapsed() < LIVE_WITHIN
     }
 
     /// Marks the current reason as seen.
@@ -184,26 +196,26 @@ impl Why {
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(inputs: Inputs, teller: Teller) {
+pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&inputs);
     let mut events = Events::new(&inputs);
     loop {
         let facts = gatherer.facts(&inputs);
         let said = decide(&facts);
         let pause = if said.reason == Reason::Ready {
-            LOOK_EVERY_READY
+            POLL_INTERVAL_READY
         } else {
-            LOOK_EVERY
+            POLL_INTERVAL
         };
-        teller.tell(said, facts.cluster.is_some(), inputs.host.now_ms());
+        publisher.tell(said, facts.cluster.is_some(), inputs.host.now_ms());
         let _event_or_pause = timeout(pause, events.next()).await;
     }
 }
 
-impl Teller {
+impl Publisher {
     pub(crate) fn tell(&self, said: Said, is_formed: bool, now_ms: u64) {
-        self.pulse.send_replace(Instant::now());
-        if self.is_line(&said) {
+        self.heartbeat.send_replace(Instant::now());
+        if self.should_log(&said) {
             log(&said);
         }
         self.shown.send_if_modified(|shown| {
@@ -222,7 +234,7 @@ impl Teller {
 
     /// Whether to log this status now; if so, it is recorded as logged. A new reason code is logged
     /// immediately, while new details for the same code are rate limited.
-    fn is_line(&self, said: &Said) -> bool {
+    fn should_log(&self, said: &Said) -> bool {
         let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {
             let is_late = at.elapsed() >= LOG_EVERY;
@@ -249,7 +261,7 @@ fn log(said: &Said) {
 /// Events that may change the readiness status.
 struct Events {
     members: watch::Receiver<Arc<[crate::types::Member]>>,
-    sights: watch::Receiver<Vec<Sight>>,
+    source_statuses: watch::Receiver<Vec<SourceStatus>>,
     leaving: watch::Receiver<Option<Vec<String>>>,
     removed: watch::Receiver<Option<Said>>,
     founding: Option<watch::Receiver<Said>>,
@@ -262,7 +274,7 @@ impl Events {
     fn new(inputs: &Inputs) -> Self {
         Self {
             members: inputs.gossip.watch(),
-            sights: inputs.why.sights.clone(),
+            source_statuses: inputs.why.source_statuses.clone(),
             leaving: inputs.why.leaving.subscribe(),
             removed: inputs.why.removed.subscribe(),
             founding: inputs.founding.as_ref().map(|founding| founding.watch()),
@@ -282,7 +294,7 @@ impl Events {
         // A closed channel means that the agent is stopping. Then only the timer wakes the loop.
         tokio::select! {
             Ok(()) = self.members.changed() => {}
-            Ok(()) = self.sights.changed() => {}
+            Ok(()) = self.source_statuses.changed() => {}
             Ok(()) = self.leaving.changed() => {}
             Ok(()) = self.removed.changed() => {}
             Ok(()) = self.registered.changed() => {}

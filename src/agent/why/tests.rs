@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn why() -> (Why, Teller) {
+fn why() -> (Why, Publisher) {
     let (_sights, seen) = watch::channel(Vec::new());
     Why::new(seen, 0)
 }
@@ -20,7 +20,7 @@ async fn pass(time: Duration) {
 
 #[tokio::test(start_paused = true)]
 async fn a_reason_holds_since_its_code_came_whatever_its_words_and_a_new_code_begins_anew() {
-    let (why, teller) = why();
+    let (why, publisher) = why();
     let second = Duration::from_secs(1);
     let mut seen = Vec::new();
     for (at_ms, reason, line, is_formed) in [
@@ -52,7 +52,7 @@ async fn a_reason_holds_since_its_code_came_whatever_its_words_and_a_new_code_be
         ),
     ] {
         pass(second).await;
-        teller.tell(said(reason, line), is_formed, at_ms);
+        publisher.tell(said(reason, line), is_formed, at_ms);
         let report = why.report();
         assert_eq!(report.said, said(reason, line));
         assert_eq!(report.is_formed, is_formed);
@@ -71,10 +71,10 @@ async fn a_reason_holds_since_its_code_came_whatever_its_words_and_a_new_code_be
 
 #[tokio::test(start_paused = true)]
 async fn whoever_follows_hears_of_a_change_of_code_words_or_cluster_and_of_nothing_else() {
-    let (mut why, teller) = why();
+    let (mut why, publisher) = why();
     let mut hears = |reason, line, is_formed| {
         why.mark();
-        teller.tell(said(reason, line), is_formed, 0);
+        publisher.tell(said(reason, line), is_formed, 0);
         futures_util::FutureExt::now_or_never(why.changed()).is_some()
     };
     assert!(hears(Reason::NoLeader, "a", false));
@@ -86,10 +86,10 @@ async fn whoever_follows_hears_of_a_change_of_code_words_or_cluster_and_of_nothi
 
 #[tokio::test(start_paused = true)]
 async fn an_agent_is_live_while_its_loop_turns_and_for_five_seconds_more() {
-    let (why, teller) = why();
+    let (why, publisher) = why();
     for _ in 0..10 {
         pass(Duration::from_secs(4)).await;
-        teller.tell(Said::plain(Reason::NoLeader), false, 0);
+        publisher.tell(Said::plain(Reason::NoLeader), false, 0);
         assert!(why.report().is_live);
     }
     pass(Duration::from_millis(4_999)).await;
@@ -100,20 +100,20 @@ async fn an_agent_is_live_while_its_loop_turns_and_for_five_seconds_more() {
 
 #[tokio::test(start_paused = true)]
 async fn the_log_has_a_line_for_each_code_at_once_and_for_new_words_of_one_now_and_then() {
-    let (_why, teller) = why();
-    let is_line = |reason, line| teller.is_line(&said(reason, line));
-    assert!(is_line(Reason::NoLeader, "a"));
-    assert!(!is_line(Reason::NoLeader, "a"), "nothing new");
-    assert!(!is_line(Reason::NoLeader, "b"), "new words so soon");
+    let (_why, publisher) = why();
+    let should_log = |reason, line| publisher.should_log(&said(reason, line));
+    assert!(should_log(Reason::NoLeader, "a"));
+    assert!(!should_log(Reason::NoLeader, "a"), "nothing new");
+    assert!(!should_log(Reason::NoLeader, "b"), "new words so soon");
     pass(LOG_EVERY).await;
     assert!(
-        !is_line(Reason::NoLeader, "a"),
+        !should_log(Reason::NoLeader, "a"),
         "the words that were logged"
     );
-    assert!(is_line(Reason::NoLeader, "b"));
-    assert!(is_line(Reason::Formed, "c"), "a new code at once");
-    assert!(is_line(Reason::Ready, "d"));
+    assert!(should_log(Reason::NoLeader, "b"));
+    assert!(should_log(Reason::Formed, "c"), "a new code at once");
+    assert!(should_log(Reason::Ready, "d"));
     pass(LOG_EVERY * 10).await;
-    assert!(!is_line(Reason::Ready, "d"));
-    assert!(is_line(Reason::NoLeader, "b"), "a code that comes again");
+    assert!(!should_log(Reason::Ready, "d"));
+    assert!(should_log(Reason::NoLeader, "b"), "a code that comes again");
 }

@@ -19,7 +19,7 @@ use crate::agent::common::chain;
 use crate::join::Cost;
 use crate::types::Address;
 use crate::why::Gap;
-use rate_limit::Paced;
+use rate_limit::RateLimiter;
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
@@ -28,16 +28,16 @@ const NAMES_AT_ONCE: usize = 16;
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
 /// The hosts and ports that a source lists, before DNS resolution.
-pub(crate) type Text = BTreeSet<(Host, Option<u16>)>;
+pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 
 /// Resolves sources. Clones share their state.
 #[derive(Debug, Clone)]
 pub(crate) struct Lookup {
     io: Arc<Io>,
-    paced: Paced,
+    rate_limiter: RateLimiter,
     /// Settings that providers detected automatically and that were already logged, so that each is
     /// logged only once.
-    told: Arc<Mutex<BTreeSet<String>>>,
+    logged: Arc<Mutex<BTreeSet<String>>>,
     /// The port for addresses without one: this agent's own gossip port, as in Consul.
     default_port: u16,
 }
@@ -63,7 +63,7 @@ pub(crate) struct Listed {
     /// How long the result stays valid, if the source provides a TTL.
     pub(crate) fresh_for: Option<Duration>,
     /// The listed hosts and ports before DNS resolution.
-    pub(crate) text: Text,
+    pub(crate) text: HostList,
     /// The explanation for an empty result.
     pub(crate) why_empty: Option<String>,
 }
@@ -117,18 +117,18 @@ impl Lookup {
     pub(crate) fn new(io: Io, default_port: u16) -> Self {
         Self {
             io: Arc::new(io),
-            paced: Paced::default(),
-            told: Arc::default(),
+            rate_limiter: RateLimiter::default(),
+            logged: Arc::default(),
             default_port,
         }
     }
 
     /// Logs the settings that a provider detected automatically, so that an operator can check them
     /// or copy them into the configuration.
-    fn tell(&self, query: &Query, notes: &Notes) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+    fn log_detected(&self, query: &Query, notes: &Notes) {
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         for step in notes.steps() {
-            if told.insert(step.clone()) {
+            if logged.insert(step.clone()) {
                 tracing::info!(target: "agent", source = %query, step = %step, "join source chose its own settings");
             }
         }
@@ -145,13 +145,13 @@ impl Lookup {
             Source::Address(address) => self.address(address).await,
             Source::Query(query) => {
                 let notes = Notes::default();
-                let outcome = if let Some(outcome) = self.paced.recall(query) {
+                let outcome = if let Some(outcome) = self.rate_limiter.recall(query) {
                     outcome
                 } else {
                     let io = Io::clone(&self.io).with_notes(&notes);
                     let outcome = quorate_providers::resolve(query, &io).await;
-                    self.tell(query, &notes);
-                    self.paced.keep(query, agents, outcome)
+                    self.log_detected(query, &notes);
+                    self.rate_limiter.keep(query, agents, outcome)
                 };
                 let answer = outcome.map_err(|error| explain(&error))?;
                 self.contacts(answer, &notes).await
@@ -161,11 +161,11 @@ impl Lookup {
 
     /// Lifts the rate limit of sources that rejected the credentials.
     pub(crate) fn forget_refusals(&self) {
-        self.paced.forget_refusals();
+        self.rate_limiter.forget_refusals();
     }
 
     /// The hosts and ports that a query lists, without DNS resolution; `None` on error.
-    pub(crate) async fn text(&self, query: &Query) -> Option<Text> {
+    pub(crate) async fn text(&self, query: &Query) -> Option<HostList> {
         let answer = quorate_providers::resolve(query, &self.io).await.ok()?;
         Some(text(&answer))
     }
@@ -265,7 +265,7 @@ fn missing(part: &str, error: &ResolveError) -> Gap {
     }
 }
 
-fn text(answer: &Answer) -> Text {
+fn text(answer: &Answer) -> HostList {
     let contacts = answer.contacts.iter();
     contacts
         .map(|contact| (contact.host.clone(), contact.port))

@@ -19,25 +19,25 @@ type Outcome = Result<Answer, ResolveError>;
 
 /// Caches the result of each query until the query may be sent again. Clones share the cache.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Paced {
-    kept: Arc<Mutex<Vec<Kept>>>,
+pub(crate) struct RateLimiter {
+    cache: Arc<Mutex<Vec<Cached>>>,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Cached {
     query: Query,
     outcome: Outcome,
     until: Instant,
 }
 
-impl Paced {
+impl RateLimiter {
     /// The cached result, if the query is still rate limited. A cached error carries the time
     /// remaining until the next attempt.
     pub(crate) fn recall(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.retain(|one| one.until > now);
-        let one = kept.iter().find(|one| one.query == *query)?;
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.retain(|one| one.until > now);
+        let one = cache.iter().find(|one| one.query == *query)?;
         let left = one.until.saturating_duration_since(now);
         Some(one.outcome.clone().map_err(|error| error.with_pause(left)))
     }
@@ -49,26 +49,26 @@ impl Paced {
             return outcome;
         }
         let outcome = outcome.map_err(|error| error.with_pause(pause));
-        let one = Kept {
+        let one = Cached {
             query: query.clone(),
             outcome: outcome.clone(),
             until: Instant::now() + pause,
         };
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.retain(|known| known.query != *query);
-        kept.push(one);
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.retain(|known| known.query != *query);
+        cache.push(one);
         outcome
     }
 
     /// Drops cached authentication and permission errors, because an operator may have corrected
     /// the credentials.
     pub(crate) fn forget_refusals(&self) {
-        let is_refusal = |one: &Kept| {
+        let is_refusal = |one: &Cached| {
             let kind = one.outcome.as_ref().map_err(ResolveError::kind);
             matches!(kind, Err(Kind::Credentials | Kind::Denied))
         };
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.retain(|one| !is_refusal(one));
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.retain(|one| !is_refusal(one));
     }
 }
 
@@ -108,10 +108,10 @@ mod tests {
 
     /// For how many seconds a result is returned.
     async fn counts_for(text: &str, agents: usize, outcome: Outcome) -> u64 {
-        let (paced, query) = (Paced::default(), query(text));
+        let (rate_limiter, query) = (RateLimiter::default(), query(text));
         let begun = Instant::now();
-        drop(paced.keep(&query, agents, outcome));
-        while paced.recall(&query).is_some() {
+        drop(rate_limiter.keep(&query, agents, outcome));
+        while rate_limiter.recall(&query).is_some() {
             tokio::time::advance(Duration::from_secs(1)).await;
         }
         begun.elapsed().as_secs()
@@ -145,23 +145,23 @@ mod tests {
         };
         assert_eq!(counts_for(CLOUD, 3, Ok(partial)).await, 1_200);
         assert_eq!(counts_for(CLOUD, 3, Err(error(Kind::Timeout))).await, 0);
-        let (paced, query) = (Paced::default(), query(CLOUD));
-        drop(paced.keep(&query, 3, Err(throttled)));
+        let (rate_limiter, query) = (RateLimiter::default(), query(CLOUD));
+        drop(rate_limiter.keep(&query, 3, Err(throttled)));
         tokio::time::advance(Duration::from_mins(5)).await;
-        let again = paced.recall(&query).unwrap().unwrap_err();
+        let again = rate_limiter.recall(&query).unwrap().unwrap_err();
         assert_eq!(again.retry(), Retry::After(Duration::from_mins(15)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn refused_credentials_are_tried_again_once_an_operator_asks() {
-        let (paced, robot, cloud) = (Paced::default(), query(ROBOT), query(CLOUD));
+        let (rate_limiter, robot, cloud) = (RateLimiter::default(), query(ROBOT), query(CLOUD));
         let pause = Duration::from_mins(15);
         let refused = Err(error(Kind::Credentials).with_pause(pause));
         let throttled = Err(error(Kind::Throttled).with_pause(pause));
-        drop(paced.keep(&robot, 1, refused));
-        drop(paced.keep(&cloud, 1, throttled));
-        paced.forget_refusals();
-        assert!(paced.recall(&robot).is_none());
-        assert!(paced.recall(&cloud).is_some());
+        drop(rate_limiter.keep(&robot, 1, refused));
+        drop(rate_limiter.keep(&cloud, 1, throttled));
+        rate_limiter.forget_refusals();
+        assert!(rate_limiter.recall(&robot).is_none());
+        assert!(rate_limiter.recall(&cloud).is_some());
     }
 }

@@ -17,13 +17,13 @@ impl Founding {
     /// `Failed` if this server has accepted no proposal, or the proposal can still make progress.
     /// Nothing is changed then.
     pub(crate) async fn abandon(&self) -> Result<Abandoned, NodeError> {
-        let mut book = self.book.lock().await;
-        let ledger = book.ledger().clone();
-        self.check_blocked(&ledger, &bootstrap::decide(&self.view(&book)))?;
+        let mut ledger_store = self.ledger_store.lock().await;
+        let ledger = ledger_store.ledger().clone();
+        self.check_blocked(&ledger, &bootstrap::decide(&self.view(&ledger_store)))?;
         let (Some(proposal), Some(next)) = (ledger.bound(), ledger.abandoned()) else {
             return Err(refusal("this server takes part in no unfinished bootstrap"));
         };
-        let own = self.terms.server.raft_id;
+        let own = self.settings.server.raft_id;
         let others = proposal
             .others(own)
             .map(|member| member.name.to_string())
@@ -31,7 +31,7 @@ impl Founding {
         warn!(target: "agent.server", cluster_id = %proposal.cluster, reason = "operator",
             "bootstrap abandoned");
         let wipes_raft = matches!(next.seat(), Seat::Wiping(_));
-        let written = self.write(&mut book, next).await;
+        let written = self.write(&mut ledger_store, next).await;
         written.map_err(|error| NodeError::Failed(chain(&error)))?;
         Ok(Abandoned {
             cluster: proposal.cluster,

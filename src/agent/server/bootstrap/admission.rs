@@ -21,26 +21,31 @@ impl Founding {
         {
             return Ok(());
         }
-        self.rooms
+        self.deps
             .raft
             .inspect(message)
             .map_err(|error| error.to_string())?;
-        let mut book = self.book.lock().await;
-        let is_blank = *book.ledger().seat() == Seat::Blank;
+        let mut ledger_store = self.ledger_store.lock().await;
+        let is_blank = *ledger_store.ledger().seat() == Seat::Blank;
         if is_blank && let Some(why) = self.obstacle() {
             return Err(why);
         }
-        if is_blank && !self.view(&book).clusters().contains_key(&speech.cluster) {
+        if is_blank
+            && !self
+                .view(&ledger_store)
+                .clusters()
+                .contains_key(&speech.cluster)
+        {
             return Err(format!(
                 "no member of cluster {} is known here",
                 speech.cluster
             ));
         }
-        let own = self.terms.server.raft_id;
-        match bootstrap::admit(book.ledger(), own, self.raft_state(), speech) {
+        let own = self.settings.server.raft_id;
+        match bootstrap::admit(ledger_store.ledger(), own, self.raft_state(), speech) {
             Admission::Open => Ok(()),
             Admission::Adopt(next) => self
-                .write(&mut book, next)
+                .write(&mut ledger_store, next)
                 .await
                 .map_err(|error| chain(&error)),
             Admission::Shut(why) => Err(why.to_string()),
@@ -49,10 +54,10 @@ impl Founding {
 
     /// Why this server, which has no cluster, may not be added to one yet.
     fn obstacle(&self) -> Option<String> {
-        if !*self.sources_heard.borrow() {
+        if !*self.sources_tried.borrow() {
             return Some("not all sources have been heard yet".to_owned());
         }
-        conflicts::ambiguity(&self.rooms.gossip)
+        conflicts::ambiguity(&self.deps.gossip)
             .map(|torn| format!("{}: {}", torn.reason, torn.line))
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::Rooms;
+use super::Dependencies;
 use crate::agent::membership::evidence::Evidence;
 use crate::raft::StatusWatch;
 use crate::types::Member;
@@ -20,11 +20,11 @@ pub(super) struct Events {
 }
 
 impl Events {
-    pub(super) fn new(rooms: &Rooms) -> Self {
+    pub(super) fn new(deps: &Dependencies) -> Self {
         Self {
-            members: rooms.gossip.watch(),
-            evidence: rooms.evidence.clone(),
-            raft: rooms.raft.watch_status(),
+            members: deps.gossip.watch(),
+            evidence: deps.evidence.clone(),
+            raft: deps.raft.watch_status(),
             had_committed: false,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Book, Founding};
+use super::{Founding, LedgerStore};
 use crate::agent::common::lock;
 use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server, View};
 use crate::peers::FRESH;
@@ -33,45 +33,45 @@ impl Founding {
         fates.retain(|_, (_, at)| at.elapsed() < FRESH);
         fates.insert(server, (fate, Instant::now()));
         let standing = answer.map(|answer| answer.standing);
-        self.rooms
+        self.deps
             .peers
             .table(|table, now| table.note_standing(server, standing, now));
     }
 
     /// Collects the inputs of a bootstrap decision.
-    pub(super) fn view(&self, book: &Book) -> View {
+    pub(super) fn view(&self, ledger_store: &LedgerStore) -> View {
         let fates = lock(&self.fates);
         // Read `heard_of` before `members`. Gossip moves entries atomically from the former to the
         // latter, so reading in this order cannot miss a cluster.
-        let called = self.rooms.gossip.heard_of();
-        let members = self.rooms.gossip.members();
+        let called = self.deps.gossip.heard_of();
+        let members = self.deps.gossip.members();
         let others = members.iter().filter_map(|member| self.peer(member));
-        let evidence = self.rooms.evidence.borrow();
-        let bound = book.ledger().bound();
+        let evidence = self.deps.evidence.borrow();
+        let bound = ledger_store.ledger().bound();
         let is_fresh = |disk: &RaftId, at: &Instant| {
             bound.is_some_and(|bound| bound.has(*disk)) && at.elapsed() < FRESH
         };
         let fates = fates.iter().filter(|(disk, (_, at))| is_fresh(disk, at));
         View {
             own: Own {
-                server: self.terms.server.clone(),
-                expectation: self.terms.expectation,
-                safety: self.terms.safety,
+                server: self.settings.server.clone(),
+                expectation: self.settings.expectation,
+                safety: self.settings.safety,
                 raft: self.raft_state(),
             },
-            ledger: book.ledger().clone(),
+            ledger: ledger_store.ledger().clone(),
             peers: others.map(|peer| (peer.server.node_id, peer)).collect(),
             unreached: evidence.unreached(&members),
             open_sources: evidence.open_sources.clone(),
             called,
             fates: fates.map(|(disk, (fate, _))| (*disk, *fate)).collect(),
-            is_overdue: bound.is_some() && book.bound_for() >= OVERDUE,
+            is_overdue: bound.is_some() && ledger_store.bound_for() >= OVERDUE,
         }
     }
 
     /// Whether the local raft node is empty, has started, or has committed an entry.
     pub(super) fn raft_state(&self) -> Raft {
-        let status = self.rooms.raft.status();
+        let status = self.deps.raft.status();
         match (status.commit, status.last_log, status.term) {
             (Some(_), _, _) => Raft::Committed,
             (None, None, 0) => Raft::Pristine,
@@ -81,10 +81,10 @@ impl Founding {
 
     fn peer(&self, member: &Member) -> Option<Peer> {
         let role = member.says.server()?;
-        if member.says.node_id == self.terms.server.node_id {
+        if member.says.node_id == self.settings.server.node_id {
             return None;
         }
-        let peers = &self.rooms.peers;
+        let peers = &self.deps.peers;
         let (contact, last_said) = peers.table(|table, now| table.standing(role.raft_id, now));
         Some(Peer {
             server: Server {

@@ -18,7 +18,7 @@ use crate::rpc::Pool;
 
 /// This server's identity and its settings for the bootstrap.
 #[derive(Debug, Clone)]
-pub(crate) struct Terms {
+pub(crate) struct BootstrapSettings {
     /// This server's ids and address.
     pub(crate) server: Server,
     /// `bootstrap_expect`, `-bootstrap` or neither.
@@ -29,7 +29,7 @@ pub(crate) struct Terms {
 
 /// The modules that the bootstrap needs.
 #[derive(Debug, Clone)]
-pub(crate) struct Rooms {
+pub(crate) struct Dependencies {
     pub(crate) raft: Raft,
     pub(crate) gossip: Gossip,
     pub(crate) pool: Pool,
@@ -42,7 +42,7 @@ pub(crate) struct Rooms {
 
 /// Why a step of the bootstrap failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FoundingError {
+pub(crate) enum BootstrapError {
     /// The bootstrap record could not be written. No message that depends on it was sent.
     #[error("write the bootstrap record")]
     Disk(#[source] DataDirError),

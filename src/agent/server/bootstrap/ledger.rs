@@ -13,11 +13,11 @@ pub(crate) const RECORD: &str = "founding";
 /// Name of a marker file that exists from just before this server joins a cluster until raft's
 /// first write. It tells two causes of an empty log apart: with the marker, the server merely
 /// stopped before that write; without it, the log was lost.
-const UNSPOKEN: &str = "raft-unspoken";
+const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 
 /// The bootstrap record ([`Ledger`]), kept in sync with its file.
 #[derive(Debug)]
-pub(crate) struct Book {
+pub(crate) struct LedgerStore {
     dir: DataDir,
     ledger: Ledger,
     /// When this server made or accepted the current proposal, or the process start if that is
@@ -26,7 +26,7 @@ pub(crate) struct Book {
     speech: watch::Sender<Option<Speech>>,
 }
 
-impl Book {
+impl LedgerStore {
     /// Loads the ledger, and aborts any proposal that this server was preparing before the restart.
     ///
     /// # Errors
@@ -34,16 +34,16 @@ impl Book {
     pub(crate) async fn open(dir: DataDir) -> Result<Self, DataDirError> {
         let ledger: Ledger = dir.load(RECORD)?.unwrap_or_default();
         let speech = watch::Sender::new(speech(&ledger));
-        let mut book = Self {
+        let mut ledger_store = Self {
             dir,
             ledger,
             bound_since: Instant::now(),
             speech,
         };
-        if let Some(next) = book.ledger.restarted() {
-            book.write(next).await?;
+        if let Some(next) = ledger_store.ledger.restarted() {
+            ledger_store.write(next).await?;
         }
-        Ok(book)
+        Ok(ledger_store)
     }
 
     pub(crate) const fn ledger(&self) -> &Ledger {
@@ -70,8 +70,8 @@ impl Book {
     ///
     /// # Errors
     /// If the disk write fails.
-    pub(super) async fn note_unspoken(&self) -> Result<(), DataDirError> {
-        self.dir.work(|dir| dir.store(UNSPOKEN, &())).await
+    pub(super) async fn create_empty_log_marker(&self) -> Result<(), DataDirError> {
+        self.dir.work(|dir| dir.store(EMPTY_LOG_MARKER, &())).await
     }
 
     /// Whether the marker file exists, meaning that an empty raft log is expected even though this
@@ -79,8 +79,11 @@ impl Book {
     ///
     /// # Errors
     /// If the record is damaged or cannot be read.
-    pub(crate) async fn is_unspoken(&self) -> Result<bool, DataDirError> {
-        let noted = self.dir.work(|dir| dir.load::<()>(UNSPOKEN)).await?;
+    pub(crate) async fn has_empty_log_marker(&self) -> Result<bool, DataDirError> {
+        let noted = self
+            .dir
+            .work(|dir| dir.load::<()>(EMPTY_LOG_MARKER))
+            .await?;
         Ok(noted.is_some())
     }
 
@@ -88,8 +91,8 @@ impl Book {
     ///
     /// # Errors
     /// If the disk write fails.
-    pub(crate) async fn note_spoken(&self) -> Result<(), DataDirError> {
-        self.dir.work(|dir| dir.remove(UNSPOKEN)).await
+    pub(crate) async fn remove_empty_log_marker(&self) -> Result<(), DataDirError> {
+        self.dir.work(|dir| dir.remove(EMPTY_LOG_MARKER)).await
     }
 
     /// Writes and syncs a new ledger, then makes it the current one.

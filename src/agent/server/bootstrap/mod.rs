@@ -34,14 +34,14 @@ use crate::why::{self, Said};
 
 use events::Events;
 use facts::Fates;
-pub(crate) use inputs::{FoundingError, Rooms, Terms};
-pub(crate) use ledger::{Book, RECORD};
+pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
+pub(crate) use ledger::{LedgerStore, RECORD};
 
 /// Timeout for a request about a proposal. It allows for a hundred round trips within a datacenter
 /// and a busy disk.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 /// How often the decision is re-evaluated when no event arrives.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long `-bootstrap` waits for the first results of its join sources.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
@@ -50,30 +50,34 @@ const ERROR_PAUSE: Duration = Duration::from_secs(1);
 /// The bootstrap protocol of one server.
 #[derive(Debug)]
 pub(crate) struct Founding {
-    terms: Terms,
-    rooms: Rooms,
-    book: Mutex<Book>,
+    settings: BootstrapSettings,
+    deps: Dependencies,
+    ledger_store: Mutex<LedgerStore>,
     speech: watch::Receiver<Option<Speech>>,
     fates: std::sync::Mutex<Fates>,
     /// Whether the first round of join attempts has finished or timed out.
-    sources_heard: watch::Sender<bool>,
+    sources_tried: watch::Sender<bool>,
     said: watch::Sender<Said>,
     /// The state of the bootstrap as structured data; `None` once there is a cluster.
-    stands: watch::Sender<Option<why::Founding>>,
+    progress: watch::Sender<Option<why::Founding>>,
     changed: Notify,
 }
 
 impl Founding {
-    pub(crate) fn new(terms: Terms, rooms: Rooms, book: Book) -> Self {
+    pub(crate) fn new(
+        settings: BootstrapSettings,
+        deps: Dependencies,
+        ledger_store: LedgerStore,
+    ) -> Self {
         Self {
-            terms,
-            rooms,
-            speech: book.speech(),
-            book: Mutex::new(book),
+            settings,
+            deps,
+            speech: ledger_store.speech(),
+            ledger_store: Mutex::new(ledger_store),
             fates: std::sync::Mutex::default(),
-            sources_heard: watch::Sender::new(false),
+            sources_tried: watch::Sender::new(false),
             said: watch::Sender::new(messages::starting()),
-            stands: watch::Sender::new(None),
+            progress: watch::Sender::new(None),
             changed: Notify::new(),
         }
     }
@@ -89,8 +93,8 @@ impl Founding {
     }
 
     /// The state of the bootstrap as structured data; `None` once there is a cluster.
-    pub(crate) fn stands(&self) -> watch::Receiver<Option<why::Founding>> {
-        self.stands.subscribe()
+    pub(crate) fn progress(&self) -> watch::Receiver<Option<why::Founding>> {
+        self.progress.subscribe()
     }
 
     /// Handles a bootstrap message from another server. If this server accepts a proposal, that
@@ -99,12 +103,12 @@ impl Founding {
         &self,
         from: NodeId,
         message: &Message,
-    ) -> Result<Answer, FoundingError> {
-        let mut book = self.book.lock().await;
-        let step = bootstrap::answer(&self.view(&book), message);
+    ) -> Result<Answer, BootstrapError> {
+        let mut ledger_store = self.ledger_store.lock().await;
+        let step = bootstrap::answer(&self.view(&ledger_store), message);
         if let Some(next) = step.write {
             self.log_promise(from, &next);
-            let written = self.write(&mut book, next).await;
+            let written = self.write(&mut ledger_store, next).await;
             written.inspect_err(|error| {
                 warn!(target: "agent.server", error = %chain(error),
                     "cannot record the answer to a bootstrap proposal; not answering");
@@ -117,35 +121,41 @@ impl Founding {
     /// cluster can elect a leader.
     pub(crate) async fn run(self: Arc<Self>) {
         let founding = async {
-            self.hear_sources().await;
-            Arc::clone(&self).found().await;
+            self.wait_for_sources().await;
+            Arc::clone(&self).run_protocol().await;
         };
         let hearing = async {
-            conflicts::sources_heard(self.rooms.evidence.clone()).await;
-            self.sources_heard.send_replace(true);
+            conflicts::sources_tried(self.deps.evidence.clone()).await;
+            self.sources_tried.send_replace(true);
         };
-        tokio::join!(founding, hearing, self.hear_raft());
+        tokio::join!(founding, hearing, self.clear_marker_on_first_write());
     }
 
     /// Removes the `raft-unspoken` marker file after raft's first write. From then on, an empty log
     /// at startup means that the log was lost.
-    async fn hear_raft(&self) {
-        self.rooms.raft.has_spoken().await;
-        if let Err(error) = self.book.lock().await.note_spoken().await {
+    async fn clear_marker_on_first_write(&self) {
+        self.deps.raft.has_spoken().await;
+        if let Err(error) = self
+            .ledger_store
+            .lock()
+            .await
+            .remove_empty_log_marker()
+            .await
+        {
             warn!(target: "agent.server", error = %chain(&error),
                 "cannot remove the marker of an empty raft log; the next start will");
         }
     }
 
-    async fn found(self: Arc<Self>) {
+    async fn run_protocol(self: Arc<Self>) {
         let mut failures = 0_u32;
-        let mut events = Events::new(&self.rooms);
+        let mut events = Events::new(&self.deps);
         loop {
             events.mark();
             let decision = {
-                let view = self.view(&*self.book.lock().await);
+                let view = self.view(&*self.ledger_store.lock().await);
                 let decision = bootstrap::decide(&view);
-                self.stand(&view, &decision);
+                self.publish_progress(&view, &decision);
                 decision
             };
             let serving = match decision {
@@ -170,13 +180,13 @@ impl Founding {
     /// With `-bootstrap`, waits for the first round of join attempts. This server would create a
     /// cluster without consulting others, so it first looks for an existing cluster to join.
     /// Servers that do not respond in time are ignored.
-    async fn hear_sources(&self) {
-        if self.terms.expectation != bootstrap::Expectation::Alone {
+    async fn wait_for_sources(&self) {
+        if self.settings.expectation != bootstrap::Expectation::Alone {
             return;
         }
-        let mut evidence = self.rooms.evidence.clone();
+        let mut evidence = self.deps.evidence.clone();
         let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
-        let _heard_or_late = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
+        let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
     }
 
     async fn perform(
@@ -184,7 +194,7 @@ impl Founding {
         decision: Decision,
         failures: &mut u32,
         events: &mut Events,
-    ) -> Result<(), FoundingError> {
+    ) -> Result<(), BootstrapError> {
         match decision {
             Decision::Write { ledger, change } => self.record(ledger, change).await?,
             Decision::Initialize(proposal) => self.initialize(&proposal).await?,
@@ -192,7 +202,7 @@ impl Founding {
             Decision::Propose(draft) => self.propose(draft, failures).await?,
             Decision::Wipe(cluster) => self.wipe(cluster).await,
             Decision::Join(cluster) => {
-                let gossip = &self.rooms.gossip;
+                let gossip = &self.deps.gossip;
                 let said = conflicts::absence(gossip, cluster);
                 let said = said.unwrap_or_else(|| messages::joining(cluster, &gossip.members()));
                 self.wait(said, events).await;
@@ -200,12 +210,12 @@ impl Founding {
             Decision::Serve(cluster) => {
                 // Store the cluster id again, in case the process crashed after writing the ledger
                 // but before writing the id.
-                self.rooms
+                self.deps
                     .membership
                     .enter(cluster)
                     .await
-                    .map_err(FoundingError::Disk)?;
-                self.say(messages::formed(cluster));
+                    .map_err(BootstrapError::Disk)?;
+                self.publish_status(messages::formed(cluster));
             }
             Decision::Wait(waiting) => self.wait(messages::waiting(&waiting), events).await,
         }
@@ -214,54 +224,64 @@ impl Founding {
 
     /// Persists a decision after re-evaluating it under the ledger lock, because its inputs may
     /// have changed while the lock was not held.
-    async fn record(&self, ledger: Ledger, change: Change) -> Result<(), FoundingError> {
-        let mut book = self.book.lock().await;
+    async fn record(&self, ledger: Ledger, change: Change) -> Result<(), BootstrapError> {
+        let mut ledger_store = self.ledger_store.lock().await;
         let decided = Decision::Write {
             ledger: ledger.clone(),
             change,
         };
-        if bootstrap::decide(&self.view(&book)) == decided {
+        if bootstrap::decide(&self.view(&ledger_store)) == decided {
             log_change(change);
-            self.write(&mut book, ledger).await?;
+            self.write(&mut ledger_store, ledger).await?;
         }
         Ok(())
     }
 
     /// Gives raft its first entry, which lists the members. Raft then elects a leader at once.
-    async fn initialize(&self, proposal: &Proposal) -> Result<(), FoundingError> {
+    async fn initialize(&self, proposal: &Proposal) -> Result<(), BootstrapError> {
         let members = proposal.members.iter().map(round::as_voter).collect();
-        let raft = &self.rooms.raft;
+        let raft = &self.deps.raft;
         raft.initialize(members)
             .await
-            .map_err(FoundingError::Raft)?;
+            .map_err(BootstrapError::Raft)?;
         // Wait until raft's status shows the entry. Otherwise the next decision would be to
         // initialize raft again.
         let mut status = raft.watch_status();
         let shown = status.wait_for(|status| status.last_log.is_some()).await;
-        shown.map(drop).map_err(FoundingError::Raft)
+        shown.map(drop).map_err(BootstrapError::Raft)
     }
 
     /// Restarts the agent, which then deletes the raft state before starting raft.
     async fn wipe(&self, cluster: ClusterId) {
         warn!(target: "agent.server", cluster_id = %cluster,
             "the bootstrap proposal failed; restarting with empty raft state");
-        let _already_ending = self.rooms.end.try_send(End::Restart);
+        let _already_ending = self.deps.end.try_send(End::Restart);
         std::future::pending::<()>().await;
     }
 
     /// Writes the ledger to disk, then publishes the change.
-    async fn write(&self, book: &mut Book, next: Ledger) -> Result<(), FoundingError> {
-        let is_entering = next.cluster().is_some() && book.ledger().cluster().is_none();
+    async fn write(
+        &self,
+        ledger_store: &mut LedgerStore,
+        next: Ledger,
+    ) -> Result<(), BootstrapError> {
+        let is_entering = next.cluster().is_some() && ledger_store.ledger().cluster().is_none();
         if is_entering && self.raft_state() == bootstrap::Raft::Pristine {
-            book.note_unspoken().await.map_err(FoundingError::Disk)?;
+            ledger_store
+                .create_empty_log_marker()
+                .await
+                .map_err(BootstrapError::Disk)?;
         }
-        book.write(next).await.map_err(FoundingError::Disk)?;
-        if let Some(cluster) = book.ledger().cluster() {
-            self.rooms
+        ledger_store
+            .write(next)
+            .await
+            .map_err(BootstrapError::Disk)?;
+        if let Some(cluster) = ledger_store.ledger().cluster() {
+            self.deps
                 .membership
                 .enter(cluster)
                 .await
-                .map_err(FoundingError::Disk)?;
+                .map_err(BootstrapError::Disk)?;
         }
         self.changed.notify_one();
         Ok(())
@@ -279,13 +299,13 @@ impl Founding {
                 }),
                 Some(proposal) => asked.push(async move {
                     let message = Message::AskAbout(proposal);
-                    let answer = round::send(&self.rooms.pool, &to, message, ASK_DEADLINE).await;
+                    let answer = round::send(&self.deps.pool, &to, message, ASK_DEADLINE).await;
                     (to.raft_id, answer)
                 }),
             }
         }
         let asked = futures_util::future::join_all(asked);
-        let ((), answers) = tokio::join!(self.rooms.peers.probe(probes), asked);
+        let ((), answers) = tokio::join!(self.deps.peers.probe(probes), asked);
         for (server, answer) in answers {
             self.note_fate(server, answer);
         }
@@ -293,16 +313,16 @@ impl Founding {
 
     /// Publishes the progress of the bootstrap as structured data. `Decision::Ask` only gathers
     /// information, so it leaves the published value unchanged.
-    fn stand(&self, view: &bootstrap::View, decision: &Decision) {
+    fn publish_progress(&self, view: &bootstrap::View, decision: &Decision) {
         if matches!(decision, Decision::Ask(_)) {
             return;
         }
-        publish(&self.stands, progress::stand(view, decision));
+        publish(&self.progress, progress::describe(view, decision));
     }
 
     /// Publishes the status message of the bootstrap, which is one input to the agent's overall
     /// readiness status.
-    fn say(&self, said: Said) {
+    fn publish_status(&self, said: Said) {
         self.said.send_if_modified(|now| {
             if *now == said {
                 return false;
@@ -324,11 +344,11 @@ impl Founding {
     /// Reports why the server waits, and waits until a fact may have changed since `events` was
     /// marked.
     async fn wait(&self, said: Said, events: &mut Events) {
-        self.say(said);
+        self.publish_status(said);
         tokio::select! {
             () = self.changed.notified() => {}
             () = events.next() => {}
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }
 
@@ -342,7 +362,7 @@ impl Founding {
         else {
             return;
         };
-        if proposal.has(self.terms.server.raft_id) {
+        if proposal.has(self.settings.server.raft_id) {
             let nodes = round::listed(proposal);
             info!(target: "agent.server", proposer = %from, "Attempting bootstrap with nodes: {nodes}");
         }

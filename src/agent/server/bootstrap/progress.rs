@@ -6,7 +6,7 @@ use crate::why::Founding;
 
 /// The bootstrap progress that a decision implies; `None` if a cluster exists. For most
 /// `Decision::Wait` cases, it only lists the servers that are present.
-pub(super) fn stand(view: &View, decision: &Decision) -> Option<Founding> {
+pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
     let expect = match view.own.expectation {
         Expectation::Nothing => None,
         Expectation::Servers(count) => Some(count),

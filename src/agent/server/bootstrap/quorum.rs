@@ -16,40 +16,40 @@ use crate::types::ClusterId;
 use crate::why::Said;
 
 /// How often the voters are checked while there is no leader.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the cluster must be leaderless before voters are reported as missing: enough for three
 /// elections. A dead leader stays in the member list for two more seconds. The total of 5 s is half
 /// of the 10 s within which the correct cause must be reported.
-const PATIENCE: Duration = Duration::from_secs(3);
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 impl Founding {
     /// Reports why there is no leader whenever the cluster loses it. Runs until raft shuts down.
     pub(super) async fn watch_quorum(&self, cluster: ClusterId) {
-        let mut view = self.rooms.raft_view.clone();
+        let mut view = self.deps.raft_view.clone();
         while until(&mut view, |view| view.leader.is_none()).await {
-            let mut pause = PATIENCE;
+            let mut pause = GRACE_PERIOD;
             loop {
                 match timeout(pause, until(&mut view, |view| view.leader.is_some())).await {
                     Ok(true) => break,
                     Ok(false) => return,
                     Err(_elapsed) => {
-                        self.say(self.why_leaderless(cluster, &self.rooms.raft.status()));
+                        self.publish_status(self.why_leaderless(cluster, &self.deps.raft.status()));
                     }
                 }
-                pause = LOOK_EVERY;
+                pause = POLL_INTERVAL;
             }
-            self.say(messages::formed(cluster));
+            self.publish_status(messages::formed(cluster));
         }
     }
 
     fn why_leaderless(&self, cluster: ClusterId, status: &Status) -> Said {
-        let members = self.rooms.gossip.members();
-        let silent = self.rooms.peers.table(|table, now| table.silent(now));
+        let members = self.deps.gossip.members();
+        let silent = self.deps.peers.table(|table, now| table.silent(now));
         match quorum_lost(&peers(status), &servers(&members), &silent) {
             Some(lost) => messages::quorum_lost(&lost),
             // The leader that added this server was lost before it could send the list of voters.
             None if status.peers.is_empty() => messages::joining(cluster, &members),
-            None => messages::leaderless(cluster, PATIENCE),
+            None => messages::leaderless(cluster, GRACE_PERIOD),
         }
     }
 }

@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
-use super::{ASK_DEADLINE, Founding, FoundingError};
+use super::{ASK_DEADLINE, BootstrapError, Founding};
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
@@ -30,14 +30,15 @@ impl Founding {
         &self,
         draft: Draft,
         failures: &mut u32,
-    ) -> Result<(), FoundingError> {
+    ) -> Result<(), BootstrapError> {
         let cluster = ClusterId::random(rand::random());
         let mut tally = {
-            let mut book = self.book.lock().await;
-            let Some((ledger, tally)) = Tally::begin(&self.view(&book), draft, cluster) else {
+            let mut ledger_store = self.ledger_store.lock().await;
+            let Some((ledger, tally)) = Tally::begin(&self.view(&ledger_store), draft, cluster)
+            else {
                 return Ok(());
             };
-            self.write(&mut book, ledger).await?;
+            self.write(&mut ledger_store, ledger).await?;
             tally
         };
         let nodes = listed(tally.proposal());
@@ -57,13 +58,13 @@ impl Founding {
     }
 
     /// Collects responses until the proposal is decided. Returns true if the cluster was created.
-    async fn count(&self, tally: &mut Tally) -> Result<bool, FoundingError> {
+    async fn count(&self, tally: &mut Tally) -> Result<bool, BootstrapError> {
         let until = Instant::now() + ROUND_LIMIT;
         let message = Message::Prepare(tally.proposal().clone());
         let asked = tally.asked().to_vec();
         let mut answers: FuturesUnordered<_> = asked
             .iter()
-            .map(|server| send(&self.rooms.pool, server, message.clone(), ROUND_LIMIT))
+            .map(|server| send(&self.deps.pool, server, message.clone(), ROUND_LIMIT))
             .collect();
         loop {
             if let Some(founded) = self.close(tally, false).await? {
@@ -72,7 +73,7 @@ impl Founding {
             match timeout_at(until, answers.next()).await {
                 Ok(Some(Some(answer))) => {
                     let (from, standing) = (answer.from, Some(answer.standing));
-                    self.rooms
+                    self.deps
                         .peers
                         .table(|table, now| table.note_standing(from, standing, now));
                     tally.hear(&answer);
@@ -85,9 +86,9 @@ impl Founding {
 
     /// Finishes the round if the proposal is decided. Returns whether the cluster was created, or
     /// `None` while the outcome is pending.
-    async fn close(&self, tally: &Tally, is_over: bool) -> Result<Option<bool>, FoundingError> {
-        let mut book = self.book.lock().await;
-        let view = self.view(&book);
+    async fn close(&self, tally: &Tally, is_over: bool) -> Result<Option<bool>, BootstrapError> {
+        let mut ledger_store = self.ledger_store.lock().await;
+        let view = self.view(&ledger_store);
         let verdict = if is_over {
             tally.time_out(&view)
         } else {
@@ -97,14 +98,14 @@ impl Founding {
             Verdict::Pending => Ok(None),
             Verdict::Gone => Ok(Some(false)),
             Verdict::Found(ledger) => {
-                self.write(&mut book, ledger).await?;
+                self.write(&mut ledger_store, ledger).await?;
                 Ok(Some(true))
             }
             Verdict::Abort { ledger, why } => {
-                self.write(&mut book, ledger).await?;
-                drop(book);
+                self.write(&mut ledger_store, ledger).await?;
+                drop(ledger_store);
                 warn!(target: "agent.server", reason = %why, "bootstrap attempt aborted");
-                self.tell_over(tally).await;
+                self.broadcast_abort(tally).await;
                 Ok(Some(false))
             }
         }
@@ -112,12 +113,12 @@ impl Founding {
 
     /// Notifies the other servers that the proposal was aborted, which releases them from their
     /// promises. A server that misses the message queries the other members later.
-    async fn tell_over(&self, tally: &Tally) {
+    async fn broadcast_abort(&self, tally: &Tally) {
         let message = Message::Over(tally.proposal().ballot);
         let told = tally
             .asked()
             .iter()
-            .map(|server| send(&self.rooms.pool, server, message.clone(), ASK_DEADLINE));
+            .map(|server| send(&self.deps.pool, server, message.clone(), ASK_DEADLINE));
         futures_util::future::join_all(told).await;
     }
 }

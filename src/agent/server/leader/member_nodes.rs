@@ -16,18 +16,18 @@ use crate::types::{Check, Health, Member, MemberStatus, ServerRole, Service};
 const CONSUL: &str = "consul";
 
 /// Retry delay after a failed write to the catalogue.
-const REST_AFTER: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Keeps the catalogue in line with the member list while this server leads.
 #[derive(Debug, Default)]
-pub(crate) struct Enrolment {
+pub(crate) struct MemberNodes {
     failed_at: Option<Instant>,
 }
 
-impl Enrolment {
+impl MemberNodes {
     /// Writes everything that the catalogue lacks, in one log entry.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
-        if self.failed_at.is_some_and(|at| at.elapsed() < REST_AFTER) {
+        if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;
         }
         let missing = missing(members, &raft.state());
@@ -35,7 +35,7 @@ impl Enrolment {
             return;
         }
         for registration in &missing {
-            tell(registration);
+            log_registration(registration);
         }
         let written = raft.write(Command::Register(missing)).await;
         self.failed_at = written.err().map(|error| {
@@ -45,7 +45,7 @@ impl Enrolment {
     }
 }
 
-fn tell(registration: &Registration) {
+fn log_registration(registration: &Registration) {
     let member = &registration.node.name;
     let healths = registration.checks.iter().map(|check| check.status);
     match healths.max() {

@@ -27,12 +27,12 @@ use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, RaftId};
 
 use crate::agent::protocol::upgrade;
 use health::Health;
-use member_nodes::Enrolment;
-use stale_nodes::Ghosts;
+use member_nodes::MemberNodes;
+use stale_nodes::StaleNodes;
 
 /// How often a leader checks the servers: no event reports that a learner has caught up or become
 /// stable.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A peer that responded to raft within this time (about a dozen heartbeats) counts as alive,
 /// regardless of its gossip status.
@@ -65,20 +65,20 @@ impl Reconciler {
 
     async fn lead(&self, cluster: &impl Fn() -> Option<ClusterId>) {
         let mut stability = Stability::default();
-        let mut ghosts = Ghosts::default();
-        let mut enrolment = Enrolment::default();
+        let mut stale_nodes = StaleNodes::default();
+        let mut member_nodes = MemberNodes::default();
         let mut members = self.gossip.watch();
         let mut view = self.raft_view.clone();
-        let mut tick = interval(LOOK_EVERY);
+        let mut tick = interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             members.borrow_and_update();
             if let Some(cluster) = cluster().filter(|_| self.raft.status().is_leader()) {
-                self.look(cluster, &mut stability).await;
+                self.reconcile(cluster, &mut stability).await;
                 let members = self.gossip.members();
-                ghosts.sweep(&self.raft, &members).await;
+                stale_nodes.sweep(&self.raft, &members).await;
                 if upgrade::all_read_format(&members, &self.raft.status().peers) {
-                    enrolment.sweep(&self.raft, &members).await;
+                    member_nodes.sweep(&self.raft, &members).await;
                 }
             }
             tokio::select! {
@@ -107,7 +107,7 @@ impl Reconciler {
     }
 
     /// Applies every change to the raft configuration that autopilot currently calls for.
-    async fn look(&self, cluster: ClusterId, stability: &mut Stability) {
+    async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability) {
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per member (add, then promote) cover all
         // pending changes.
@@ -142,7 +142,7 @@ impl Reconciler {
         let mut view = View {
             own: status.id,
             cluster,
-            servers: self.welcome(&members, &status),
+            servers: self.eligible_servers(&members, &status),
             expected: expected(&members),
             peers: peers(&status),
             last_index: status.last_log.map_or(0, |(index, _term)| index),
@@ -158,7 +158,7 @@ impl Reconciler {
 
     /// The servers in the member list, except those that are not raft peers yet and fail the TLS
     /// handshake.
-    fn welcome(&self, members: &[Member], status: &Status) -> Vec<Server> {
+    fn eligible_servers(&self, members: &[Member], status: &Status) -> Vec<Server> {
         let mut servers = servers(members);
         servers.retain(|server| {
             let is_peer = status.peer(server.raft_id).is_some();
@@ -209,7 +209,7 @@ impl Reconciler {
                     "removing server from the raft configuration");
                 self.raft.remove(*raft_id).await?;
                 if *cause == Cause::Dead {
-                    self.bury(*raft_id);
+                    self.mark_left(*raft_id);
                 }
                 Ok(())
             }
@@ -224,7 +224,7 @@ impl Reconciler {
 
     /// Marks a dead server as left in the member list, because the cluster no longer waits for it
     /// (as in Consul). It may join again.
-    fn bury(&self, raft_id: RaftId) {
+    fn mark_left(&self, raft_id: RaftId) {
         let members = self.gossip.members();
         let is_it = |server: &Server| server.raft_id == raft_id;
         let is_dead = |server: &Server| server.status == MemberStatus::Failed;

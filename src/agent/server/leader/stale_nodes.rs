@@ -12,25 +12,25 @@ use crate::types::{Member, MemberStatus, NodeId};
 
 /// A catalogue node is removed after it has been missing from the member list for this long. A
 /// newly started agent learns of all members much sooner.
-const GHOST_AFTER: Duration = Duration::from_secs(15);
+const STALE_AFTER: Duration = Duration::from_secs(15);
 
 /// Retry delay after a failed catalogue write. It limits log noise on a partitioned leader, where
 /// every write fails until the leader steps down.
-const REST_AFTER: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Tracks how long each catalogue node has been missing from the member list.
 #[derive(Debug, Default)]
-pub(crate) struct Ghosts {
+pub(crate) struct StaleNodes {
     since: BTreeMap<NodeId, Instant>,
     /// When the last removal failed.
     failed_at: Option<Instant>,
 }
 
-impl Ghosts {
+impl StaleNodes {
     /// Removes nodes that left the cluster, and nodes that gossip has not known for a while because
     /// the failed member was forgotten or removed by an operator.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
-        if self.is_resting() {
+        if self.is_backing_off() {
             return;
         }
         let state = raft.state();
@@ -48,7 +48,7 @@ impl Ghosts {
         for node in nodes {
             let reason = match status(node.record.id) {
                 Some(MemberStatus::Left) => "left",
-                None if self.is_one(node.record.id) => "reaped",
+                None if self.is_stale(node.record.id) => "reaped",
                 _ => continue,
             };
             info!(target: "agent.server", member = %node.record.name, reason,
@@ -57,7 +57,7 @@ impl Ghosts {
             if let Err(error) = raft.write(command).await {
                 warn!(target: "agent.server", member = %node.record.name, error = %error,
                     "cannot deregister member, will retry");
-                return self.rest();
+                return self.back_off();
             }
         }
     }
@@ -75,20 +75,20 @@ impl Ghosts {
     }
 
     /// Starts the backoff after a failed removal.
-    fn rest(&mut self) {
+    fn back_off(&mut self) {
         self.failed_at = Some(Instant::now());
     }
 
     /// Whether the backoff after a failed removal is still running.
-    fn is_resting(&self) -> bool {
-        self.failed_at.is_some_and(|at| at.elapsed() < REST_AFTER)
+    fn is_backing_off(&self) -> bool {
+        self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY)
     }
 
     /// Whether the node has been missing from the member list long enough to be removed.
-    fn is_one(&self, id: NodeId) -> bool {
+    fn is_stale(&self, id: NodeId) -> bool {
         self.since
             .get(&id)
-            .is_some_and(|since| since.elapsed() >= GHOST_AFTER)
+            .is_some_and(|since| since.elapsed() >= STALE_AFTER)
     }
 }
 
@@ -148,21 +148,21 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn who_is_unknown_for_a_while_goes_and_who_is_known_stays_whatever_its_state() {
         let (raft, _follower) = two().await;
-        let mut ghosts = Ghosts::default();
+        let mut stale_nodes = StaleNodes::default();
         let known = [server(1, "s1", MemberStatus::Failed)];
         let both = [known[0].clone(), server(GHOST, "s7", MemberStatus::Alive)];
-        ghosts.sweep(&raft, &known).await;
-        tokio::time::sleep(GHOST_AFTER.mul_f64(0.9)).await;
+        stale_nodes.sweep(&raft, &known).await;
+        tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;
         // Now gossip knows it; from here on it does not.
-        ghosts.sweep(&raft, &both).await;
-        ghosts.sweep(&raft, &known).await;
-        tokio::time::sleep(GHOST_AFTER.mul_f64(0.9)).await;
-        ghosts.sweep(&raft, &known).await;
+        stale_nodes.sweep(&raft, &both).await;
+        stale_nodes.sweep(&raft, &known).await;
+        tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;
+        stale_nodes.sweep(&raft, &known).await;
         assert_eq!(catalogue(&raft), ["s1", "s7"]);
-        tokio::time::sleep(GHOST_AFTER.mul_f64(0.2)).await;
-        ghosts.sweep(&raft, &known).await;
+        tokio::time::sleep(STALE_AFTER.mul_f64(0.2)).await;
+        stale_nodes.sweep(&raft, &known).await;
         assert_eq!(catalogue(&raft), ["s1"]);
-        ghosts
+        stale_nodes
             .sweep(&raft, &[server(1, "s1", MemberStatus::Left)])
             .await;
         assert_eq!(catalogue(&raft), [""; 0], "who left goes at once");
@@ -172,15 +172,15 @@ mod tests {
     async fn a_catalogue_that_cannot_be_written_is_left_alone_for_a_while_and_written_then() {
         let (leading, follower) = two().await;
         let known = [server(1, "s1", MemberStatus::Alive)];
-        let mut ghosts = Ghosts::default();
-        ghosts.sweep(&follower, &known).await;
-        tokio::time::sleep(GHOST_AFTER).await;
+        let mut stale_nodes = StaleNodes::default();
+        stale_nodes.sweep(&follower, &known).await;
+        tokio::time::sleep(STALE_AFTER).await;
         // The follower cannot write.
-        ghosts.sweep(&follower, &known).await;
-        ghosts.sweep(&leading, &known).await;
+        stale_nodes.sweep(&follower, &known).await;
+        stale_nodes.sweep(&leading, &known).await;
         assert_eq!(catalogue(&leading), ["s1", "s7"], "it rests");
-        tokio::time::sleep(REST_AFTER).await;
-        ghosts.sweep(&leading, &known).await;
+        tokio::time::sleep(RETRY_DELAY).await;
+        stale_nodes.sweep(&leading, &known).await;
         assert_eq!(catalogue(&leading), ["s1"]);
     }
 
@@ -192,9 +192,9 @@ mod tests {
             record.meta.clear();
         }
         raft.write(external).await.unwrap();
-        let mut stale = Ghosts::default();
+        let mut stale = StaleNodes::default();
         stale.sweep(&raft, &[]).await;
-        tokio::time::sleep(GHOST_AFTER).await;
+        tokio::time::sleep(STALE_AFTER).await;
         stale.sweep(&raft, &[]).await;
         assert_eq!(catalogue(&raft), ["s9"]);
     }

@@ -46,7 +46,7 @@ pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
 /// Changes the owner of all files that a recovery has written, including temporary ones, to the
 /// owner of the data directory. A command run by root must not leave files that the agent's user
 /// cannot read or replace.
-pub(super) fn give_to_owner(dir: &Path, name: &str) -> Result<(), RecoverError> {
+pub(super) fn restore_ownership(dir: &Path, name: &str) -> Result<(), RecoverError> {
     let here = fs::metadata(dir).map_err(RecoverError::file("look at", dir))?;
     let owner = (here.uid(), here.gid());
     let is_record = |path: &PathBuf| {
@@ -54,11 +54,11 @@ pub(super) fn give_to_owner(dir: &Path, name: &str) -> Result<(), RecoverError> 
         path.ends_with(".record") || path.ends_with(".record.tmp")
     };
     for path in list(dir)?.into_iter().filter(is_record) {
-        give(&path, owner)?;
+        chown(&path, owner)?;
     }
     let folders = [RAFT, name, &partial(name)].map(|folder| dir.join(folder));
     for folder in folders.iter().filter(|folder| folder.is_dir()) {
-        give_all(folder, owner)?;
+        chown_all(folder, owner)?;
     }
     Ok(())
 }
@@ -68,20 +68,20 @@ fn partial(name: &str) -> String {
     format!("{name}.partial")
 }
 
-fn give_all(dir: &Path, owner: (u32, u32)) -> Result<(), RecoverError> {
-    give(dir, owner)?;
+fn chown_all(dir: &Path, owner: (u32, u32)) -> Result<(), RecoverError> {
+    chown(dir, owner)?;
     for path in list(dir)? {
         // Do not change the target of a symbolic link.
         if path.is_dir() && !path.is_symlink() {
-            give_all(&path, owner)?;
+            chown_all(&path, owner)?;
         } else {
-            give(&path, owner)?;
+            chown(&path, owner)?;
         }
     }
     Ok(())
 }
 
-fn give(path: &Path, (user, group): (u32, u32)) -> Result<(), RecoverError> {
+fn chown(path: &Path, (user, group): (u32, u32)) -> Result<(), RecoverError> {
     let now = path
         .symlink_metadata()
         .map_err(RecoverError::file("look at", path))?;

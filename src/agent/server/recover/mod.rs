@@ -108,7 +108,8 @@ pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
 pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
-    dir.path().map_or(Ok(()), peers_json::forget_early)
+    dir.path()
+        .map_or(Ok(()), peers_json::remove_before_first_start)
 }
 
 /// Called at an agent's start before raft is opened: finishes an interrupted recovery, and applies
@@ -124,7 +125,7 @@ pub(crate) fn at_start(dir: &DataDir) -> Result<(), RecoverError> {
         warn!(target: "agent.server", "finishing an interrupted recovery");
         recovery.finish()?;
     }
-    peers_json::honour(dir, path)
+    peers_json::apply(dir, path)
 }
 
 /// The on-disk state that a recovery starts from.

@@ -103,7 +103,7 @@ impl Recovery {
             ..found.own()?
         };
         let to = ClusterId::random(rand::random());
-        Self::write_down(&dir, path, &found, |from, backup| Intent {
+        Self::store_intent(&dir, path, &found, |from, backup| Intent {
             from,
             to,
             peers: vec![own],
@@ -136,7 +136,7 @@ impl Recovery {
     }
 
     /// Writes the plan to disk.
-    pub(super) fn write_down(
+    pub(super) fn store_intent(
         dir: &DataDir,
         path: &Path,
         found: &Survey,
@@ -144,7 +144,7 @@ impl Recovery {
     ) -> Result<Self, RecoverError> {
         let intent = intent(found.cluster, found.backup_name());
         dir.store(RECORD, &intent).map_err(RecoverError::DataDir)?;
-        backup::give_to_owner(path, &intent.backup)?;
+        backup::restore_ownership(path, &intent.backup)?;
         Ok(Self {
             dir: dir.clone(),
             path: path.to_owned(),
@@ -161,7 +161,7 @@ impl Recovery {
         let done = self.carry_out(step);
         // Fix file ownership even after an error, because the next attempt may run as the agent's
         // user instead of root.
-        let given = backup::give_to_owner(&self.path, &self.intent.backup);
+        let given = backup::restore_ownership(&self.path, &self.intent.backup);
         done.and(given)
     }
 

@@ -63,7 +63,7 @@ struct Entry {
 }
 
 /// Removes a `peers.json` that was there before the first start. Does blocking I/O.
-pub(super) fn forget_early(path: &Path) -> Result<(), RecoverError> {
+pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError> {
     if info_file(path).exists() || !file(path).exists() {
         return Ok(());
     }
@@ -74,7 +74,7 @@ pub(super) fn forget_early(path: &Path) -> Result<(), RecoverError> {
 
 /// Applies `peers.json`, if there is one. Otherwise creates `peers.info` for later starts. Does
 /// blocking I/O.
-pub(super) fn honour(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
+pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let info_file = info_file(path);
     if !info_file.exists() {
         return write_info(&info_file);
@@ -97,7 +97,7 @@ pub(super) fn honour(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
         )));
     }
     let to = next_cluster(found.cluster, &found.stored, &peers);
-    let recovery = Recovery::write_down(dir, path, &found, |from, backup| Intent {
+    let recovery = Recovery::store_intent(dir, path, &found, |from, backup| Intent {
         from,
         to,
         peers,
