@@ -95,11 +95,11 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>,
 async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener> {
     if let Ok(found) = fs::symlink_metadata(path) {
         if !found.file_type().is_socket() {
-            let why = "there is a file of another kind; remove it, or take another path";
+            let why = "the file exists and is not a socket; remove it, or use another path";
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
         }
         if UnixStream::connect(path).await.is_ok() {
-            let why = "another process listens there; end it, or take another path";
+            let why = "another process listens there; stop it, or use another path";
             return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
         }
         warn!(target: "agent", path = %path.display(), "Replacing socket");

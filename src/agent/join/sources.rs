@@ -141,7 +141,7 @@ pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
 impl std::fmt::Display for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Remembered(_) => f.write_str("members of the last life"),
+            Self::Remembered(_) => f.write_str("members of the last run"),
             Self::Retry(source) => source.fmt(f),
         }
     }

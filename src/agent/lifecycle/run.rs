@@ -132,7 +132,7 @@ async fn read_again(settings: &Arc<Settings>, reload: &Arc<Reload>) -> Result<()
     match reading.await.map_err(JoinError::try_into_panic) {
         Ok(done) => done,
         Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        Err(Err(_cancelled)) => Err("the agent ends".to_owned()),
+        Err(Err(_cancelled)) => Err("the agent is shutting down".to_owned()),
     }
 }
 

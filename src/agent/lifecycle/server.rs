@@ -145,7 +145,7 @@ async fn wipe(storage: Storage) -> Result<(), AgentError> {
         Storage::Nowhere => Ok(()),
     });
     wiped.await.map_err(|source| AgentError::File {
-        what: "delete the raft state of a failed bootstrap, the folder raft of the data directory"
+        what: "delete the raft state of a failed bootstrap (raft/ in the data directory)"
             .to_owned(),
         source,
     })

@@ -62,8 +62,7 @@ fn error_of(response: Response) -> NodeError {
         Response::Failed(error) => error,
         Response::NotLeader => NodeError::NoLeader,
         _ => NodeError::Failed(
-            "a server answered something else than was asked; do all run the same version?"
-                .to_owned(),
+            "unexpected response from a server; do all agents run the same version?".to_owned(),
         ),
     }
 }

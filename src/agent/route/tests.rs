@@ -311,7 +311,12 @@ async fn a_read_at_a_server_that_hangs_is_asked_elsewhere() {
 async fn an_answer_of_the_wrong_kind_is_an_error() {
     let (gossip, _servers) = among(&[IS_CONFUSED]).await;
     let answer = within(router(&gossip, LONG).ask(protocol::call::peers())).await;
-    assert!(answer.unwrap_err().to_string().contains("something else"));
+    assert!(
+        answer
+            .unwrap_err()
+            .to_string()
+            .contains("unexpected response")
+    );
 }
 
 #[tokio::test]

@@ -146,7 +146,7 @@ impl Catalogue for AgentCatalogue {
             let found = found.map_err(|error| error.to_string())?;
             match found.answer {
                 Answer::NodeItems(items) => Ok((found.index, items)),
-                _ => Err("a server answered another query than was asked".to_owned()),
+                _ => Err("unexpected response from a server".to_owned()),
             }
         }
         .boxed()

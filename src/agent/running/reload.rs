@@ -88,7 +88,7 @@ impl Settings {
         self.reload_requests
             .try_send(done)
             .map_err(|error| match error {
-                TrySendError::Full(_) => "busy: too many wait for a reload, ask again".to_owned(),
+                TrySendError::Full(_) => "busy: too many pending reloads, try again".to_owned(),
                 TrySendError::Closed(_) => nobody(),
             })?;
         told.await.map_err(|_ended| nobody())?
