@@ -6,9 +6,9 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{Query as QueryString, Request};
-use axum::http::{HeaderMap, Method, Uri, header};
+use axum::http::{Method, Uri, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use serde_json::Value;
@@ -74,6 +74,12 @@ impl Params {
             encoded: uri.query().unwrap_or_default().to_owned(),
             unsaid: Unsaid::new(&HttpConfig::default(), ""),
         }
+    }
+
+    /// Takes the defaults from the API's settings. `path` is the path of the endpoint.
+    pub(super) fn with_defaults(mut self, config: &HttpConfig, path: &str) -> Self {
+        self.unsaid = Unsaid::new(config, path);
+        self
     }
 
     /// How old an answer may be if the request does not say.
@@ -216,31 +222,27 @@ pub(super) struct Ask {
     pub(super) params: Params,
     /// A random number from 0 up to 1.
     pub(super) draw: f64,
-    /// The headers.
-    pub(super) headers: HeaderMap,
+    /// A copy of the `Accept` header. Header values point into the connection's read buffer, so
+    /// keeping one would make hyper allocate a second buffer of 8 KiB.
+    pub(super) accept: Option<Box<str>>,
     /// The mutex makes the request `Sync`, so that it can be borrowed across an `await`. It is
     /// never contended.
     body: Mutex<Body>,
 }
 
 impl Ask {
-    /// Splits a request. `path` is its decoded path, `own` the path of the endpoint.
-    pub(super) fn new(request: Request, path: &str, own: &str, draw: f64) -> Self {
+    /// `rest` is the decoded path after the endpoint's own path.
+    pub(super) fn new(request: Request, rest: String, params: Params, draw: f64) -> Self {
         let (parts, body) = request.into_parts();
+        let accept = parts.headers.get(header::ACCEPT);
         Self {
             method: parts.method,
-            rest: path.strip_prefix(own).unwrap_or_default().to_owned(),
-            params: Params::new(&parts.uri),
+            rest,
+            params,
             draw,
-            headers: parts.headers,
+            accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),
             body: Mutex::new(body),
         }
-    }
-
-    /// Applies the API's settings to the request. `path` is the path of the endpoint.
-    pub(super) fn under(mut self, config: &HttpConfig, path: &str) -> Self {
-        self.params.unsaid = Unsaid::new(config, path);
-        self
     }
 
     /// The body, for an endpoint that limits it by itself.
@@ -274,16 +276,13 @@ impl Ask {
     /// Status 413 if it is too long, 400 if it ends early, 408 if it does not arrive within 30
     /// seconds.
     pub(super) async fn into_value(self, bound: Bound) -> Result<Bytes, Refusal> {
-        let claimed = self.headers.get(header::CONTENT_LENGTH);
-        let claimed = claimed.and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
-        if let Some(len) = claimed
+        let body = self.into_body();
+        if let Some(len) = body.size_hint().exact()
             && usize::try_from(len).map_or(true, |len| len > bound.max)
         {
             return Err(Refusal::too_large(Some(len), bound));
         }
-        let body = self.body.into_inner();
-        let reading = collect(body.unwrap_or_else(PoisonError::into_inner), bound);
-        tokio::time::timeout(VALUE_WITHIN, reading)
+        tokio::time::timeout(VALUE_WITHIN, collect(body, bound))
             .await
             .unwrap_or_else(|_elapsed| Err(Refusal::slow()))
     }

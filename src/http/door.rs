@@ -100,12 +100,16 @@ impl Visitor {
         });
     }
 
-    /// Does the TLS handshake; `None` if it fails or takes too long.
-    pub(super) async fn seal(self, tls: &Tls, within: Duration) -> Option<Stream> {
-        let mut stream: Stream = match self {
+    pub(super) fn into_stream(self) -> Stream {
+        match self {
             Self::Tcp(stream) => Box::new(stream),
             Self::Unix(stream) => Box::new(stream),
-        };
+        }
+    }
+
+    /// Does the TLS handshake; `None` if it fails or takes too long.
+    pub(super) async fn seal(self, tls: &Tls, within: Duration) -> Option<Stream> {
+        let mut stream = self.into_stream();
         let sealing = async {
             let first = stream.read_u8().await.ok()?;
             if first != TLS_FIRST_BYTE {

@@ -11,12 +11,14 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{ALLOW, VARY, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderName, HeaderValue, Method, Response};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
+use futures_util::future::{BoxFuture, ready};
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::ask::{Ask, decode_path, is_printable};
+use super::ask::{Ask, Params, decode_path, is_printable};
 use super::cache::Cache;
 use super::door::Origin;
 use super::endpoints::{ENDPOINTS, Endpoint};
@@ -78,53 +80,68 @@ impl Behind {
     }
 
     /// Answers a request, with the common headers, and compressed if the client accepts that.
-    pub(super) async fn answer(self, request: Request, origin: Origin) -> Response<Body> {
-        let is_packed = squeeze::is_taken(request.headers());
-        let mut answer = if let Some(endpoint) = endpoint_of(request.uri().path()) {
-            serve(endpoint, self.clone(), request, origin).await
+    ///
+    /// The request is consumed before the future is created, because a blocking query keeps that
+    /// future in memory for minutes.
+    pub(super) fn answer(
+        &self,
+        request: Request,
+        origin: Origin,
+    ) -> impl Future<Output = Response<Body>> {
+        let accepts_gzip = squeeze::is_taken(request.headers());
+        let answering = if let Some(endpoint) = endpoint_of(request.uri().path()) {
+            serve(endpoint, self, request, origin)
         } else {
             let page = self.page.answer(&request);
-            page.unwrap_or_else(|| unknown(request.uri().path()))
+            ready(page.unwrap_or_else(|| unknown(request.uri().path()))).boxed()
         };
-        self.rules.add_headers(&mut answer);
-        let answer = with_common_headers(answer);
-        if is_packed {
-            squeeze::squeeze(answer).await
-        } else {
-            answer
+        async move {
+            let mut answer = answering.await;
+            self.rules.add_headers(&mut answer);
+            let answer = with_common_headers(answer);
+            if accepts_gzip {
+                Box::pin(squeeze::squeeze(answer)).await
+            } else {
+                answer
+            }
         }
     }
 
     /// Like [`Self::read`]. If the answer is older than the request allows, the leader is asked.
-    pub(super) async fn read_within(
-        self,
+    pub(super) fn read_within(
+        &self,
         read: Read,
         max_stale: Option<Duration>,
-    ) -> Result<Found, Refusal> {
+    ) -> impl Future<Output = Result<Found, Refusal>> {
         let Some(max) = max_stale.filter(|_| read.consistency == Consistency::Stale) else {
-            return self.read(read).await;
+            return self.read(read).left_future();
         };
-        let found = self.clone().read(read.clone()).await?;
-        if Duration::from_millis(found.last_contact_ms) <= max {
-            return Ok(found);
-        }
-        self.read(Read {
-            consistency: Consistency::Default,
-            min_index: None,
-            ..read
-        })
-        .await
+        let reading = async move {
+            let found = self.read(read.clone()).await?;
+            if Duration::from_millis(found.last_contact_ms) <= max {
+                return Ok(found);
+            }
+            self.read(Read {
+                consistency: Consistency::Default,
+                min_index: None,
+                ..read
+            })
+            .await
+        };
+        Box::pin(reading).right_future()
     }
 
     /// Answers a read. A blocking read ends early when the agent stops, so that the stop does not
     /// wait for its clients.
-    pub(super) async fn read(self, read: Read) -> Result<Found, Refusal> {
+    pub(super) fn read(&self, read: Read) -> impl Future<Output = Result<Found, Refusal>> {
         let is_blocking = read.min_index.is_some();
         let reading = self.node.read(read);
-        if !is_blocking {
-            return Ok(reading.await?);
+        async move {
+            if !is_blocking {
+                return Ok(reading.await?);
+            }
+            Ok(self.unless_stopping(reading).await??)
         }
-        Ok(self.unless_stopping(reading).await??)
     }
 
     /// Waits for a future, or returns early when the agent stops.
@@ -164,70 +181,73 @@ fn unknown(path: &str) -> Response<Body> {
     Refusal::not_found(text).into_response()
 }
 
-async fn serve(
+fn serve(
     endpoint: &Endpoint,
-    behind: Behind,
+    behind: &Behind,
     request: Request,
     origin: Origin,
-) -> Response<Body> {
+) -> BoxFuture<'static, Response<Body>> {
+    let at_once = |response| ready(response).boxed();
     let Some(path) = decode_path(request.uri().path()).filter(|path| is_printable(path)) else {
-        return Refusal::bad("").into_response();
+        return at_once(Refusal::bad("").into_response());
     };
     if let Err(refusal) = behind.rules.check_path(&path) {
-        return refusal.into_response();
+        return at_once(refusal.into_response());
     }
-    if request.method() == Method::OPTIONS {
-        return with_allow(endpoint, Reply::empty().into_response());
+    let method = request.method().clone();
+    if method == Method::OPTIONS {
+        return at_once(with_allow(endpoint, Reply::empty().into_response()));
     }
-    if !endpoint.methods.contains(request.method()) {
-        let text = format!("method {} not allowed", request.method());
-        return with_allow(endpoint, Refusal::not_allowed(text).into_response());
+    if !endpoint.methods.contains(&method) {
+        let refusal = Refusal::not_allowed(format!("method {method} not allowed"));
+        return at_once(with_allow(endpoint, refusal.into_response()));
     }
-    let may_write = behind.rules.check_write(request.method(), origin);
-    let refused = may_write.and_then(|()| refuse_foreign(request.method(), request.headers()));
-    if let Err(refusal) = refused {
-        return refusal.into_response();
-    }
-    let ask = Ask::new(request, &path, endpoint.path, rand::random())
-        .under(&behind.rules.config, endpoint.path);
-    let method = ask.method.clone();
-    let answer = match check(endpoint, &behind, &ask) {
-        Ok(()) => (endpoint.handler)(behind, ask).await,
-        Err(refusal) => Err(refusal),
-    };
-    match answer {
-        Ok(reply) => reply.into_response(),
-        Err(refusal) => {
-            // Do not log the parameters: one of them is the token.
-            debug!(%method, path, error = %refusal, "http request refused");
-            refusal.into_response()
+    let replying = match check(endpoint, behind, &request, origin) {
+        Ok(params) => {
+            let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
+            let ask = Ask::new(request, rest.to_owned(), params, rand::random());
+            (endpoint.handler)(behind.clone(), ask)
         }
-    }
+        Err(refusal) => ready(Err(refusal)).boxed(),
+    };
+    let refuse = move |refusal: Refusal| {
+        // Do not log the parameters: one of them is the token.
+        debug!(%method, path, error = %refusal, "http request refused");
+        refusal.into_response()
+    };
+    replying
+        .map_ok_or_else(refuse, Reply::into_response)
+        .boxed()
 }
 
-/// Runs the checks that all endpoints share, and then the endpoint's own checks.
-fn check(endpoint: &Endpoint, behind: &Behind, ask: &Ask) -> Result<(), Refusal> {
-    refuse_enterprise(ask)?;
+/// Runs the checks that all endpoints share, then the endpoint's own, and returns the parameters.
+fn check(
+    endpoint: &Endpoint,
+    behind: &Behind,
+    request: &Request,
+    origin: Origin,
+) -> Result<Params, Refusal> {
+    behind.rules.check_write(request.method(), origin)?;
+    refuse_foreign(request.method(), request.headers())?;
+    let params = Params::new(request.uri()).with_defaults(&behind.rules.config, endpoint.path);
+    refuse_enterprise(&params, request.headers())?;
     for parameter in endpoint.refuses {
-        let asked = ask.params.value(parameter.name);
+        let asked = params.value(parameter.name);
         if asked.is_some_and(|value| !parameter.harmless.contains(&value)) {
             return Err(Refusal::unsupported(parameter.name, parameter.why));
         }
     }
-    let datacenter = ask
-        .params
-        .filled("datacenter")
-        .or_else(|| ask.params.filled("dc"));
+    let datacenter = params.filled("datacenter").or_else(|| params.filled("dc"));
     match datacenter {
         Some(name) if endpoint.is_routed && behind.own.datacenter.as_str() != name => {
             Err(Refusal::failed("No path to datacenter"))
         }
-        _ => Ok(()),
+        _ => Ok(params),
     }
 }
 
 /// Refuses namespaces and partitions, with the texts of Consul's community edition.
-fn refuse_enterprise(ask: &Ask) -> Result<(), Refusal> {
+fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), Refusal> {
     let features = [
         (
             "ns",
@@ -241,15 +261,11 @@ fn refuse_enterprise(ask: &Ask) -> Result<(), Refusal> {
         ),
     ];
     for (name, header, why) in features {
-        if ask.params.filled(name).is_some() {
+        if params.filled(name).is_some() {
             let text = format!("Invalid query parameter: {name:?} - {why}");
             return Err(Refusal::bad(text));
         }
-        if ask
-            .headers
-            .get(header)
-            .is_some_and(|value| !value.is_empty())
-        {
+        if headers.get(header).is_some_and(|value| !value.is_empty()) {
             return Err(Refusal::bad(format!("Invalid header: {header:?} - {why}")));
         }
     }

@@ -55,7 +55,7 @@ pub(super) async fn read(
         } else {
             let max_stale = ask.params.max_stale()?;
             (
-                behind.clone().read_within(read, max_stale).await?,
+                behind.read_within(read, max_stale).await?,
                 is_cached.then_some((false, Duration::ZERO)),
             )
         };

@@ -18,7 +18,6 @@ use futures_util::FutureExt as _;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinSet};
@@ -28,7 +27,7 @@ use tracing::{debug, warn};
 use super::door::{Door, Origin, Visitor};
 use super::endpoint::Behind;
 use super::node::Node;
-use crate::host::{Refused, descriptor_share};
+use crate::host::{Refused, Stream, descriptor_share};
 use crate::tls::Tls;
 
 /// The most connections, and at most a third of the file descriptors. Further ones are closed.
@@ -170,15 +169,16 @@ impl Api {
 
     /// Serves one connection, after the handshake if it uses TLS.
     async fn attend(self, visitor: Visitor, tls: Option<Tls>, origin: Origin) {
-        match (visitor, tls) {
-            (Visitor::Tcp(stream), None) => self.talk(stream, origin).await,
-            (Visitor::Unix(stream), None) => self.talk(stream, origin).await,
-            (visitor, Some(tls)) => {
+        let stream = match tls {
+            None => Some(visitor.into_stream()),
+            Some(tls) => {
                 let within = self.behind.node.http().handshake_within;
-                if let Some(stream) = visitor.seal(&tls, within).await {
-                    self.talk(stream, origin).await;
-                }
+                // Boxed, so that the connection does not keep the handshake's 4 KiB while it is open.
+                Box::pin(visitor.seal(&tls, within)).await
             }
+        };
+        if let Some(stream) = stream {
+            self.talk(stream, origin).await;
         }
     }
 
@@ -206,7 +206,7 @@ impl Api {
     }
 
     /// Answers the requests of one connection.
-    async fn talk(&self, stream: impl AsyncRead + AsyncWrite + Unpin, origin: Origin) {
+    async fn talk(&self, stream: Stream, origin: Origin) {
         let mut builder = Builder::new();
         builder
             .timer(TokioTimer::new())
@@ -215,7 +215,7 @@ impl Api {
             // The header names are written as Go writes them, because scripts search for them.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
-            let answer = self.behind.clone().answer(request.map(Body::new), origin);
+            let answer = self.behind.answer(request.map(Body::new), origin);
             answer.never_error()
         });
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -233,7 +233,7 @@ impl Api {
 
     /// Answers a request of the agent itself, without a connection.
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
-        self.behind.clone().answer(request, Origin(None)).await
+        self.behind.answer(request, Origin(None)).await
     }
 }
 

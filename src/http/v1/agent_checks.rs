@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use axum::http::header::ACCEPT;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
@@ -205,10 +204,7 @@ fn answer<T: serde::Serialize>(
     status: StatusCode,
     health: &T,
 ) -> Result<Reply, Refusal> {
-    let accepts = ask
-        .headers
-        .get(ACCEPT)
-        .and_then(|value| value.to_str().ok());
+    let accepts = ask.accept.as_deref();
     let is_text = accepts.is_some_and(|accepts| accepts.starts_with("text/plain"))
         || ask.params.value("format") == Some("text");
     let reply = if is_text {

@@ -124,7 +124,7 @@ async fn filtered_services(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
         .params
         .read(Query::Instances { service: None }, ask.draw)?;
     let consistency = read.consistency;
-    let found = behind.clone().read(read).await?;
+    let found = behind.read(read).await?;
     let Answer::Instances(instances) = &found.answer else {
         return Err(Refusal::mismatch());
     };

@@ -117,7 +117,7 @@ pub(in crate::http) fn list(
         let (node, until) = (behind.own.name.clone(), Instant::now() + asked.wait);
         loop {
             let waited_at = read.min_index;
-            let found = behind.clone().read(read).await?;
+            let found = behind.read(read).await?;
             let Answer::Events(mut events) = found.answer else {
                 return Err(Refusal::mismatch());
             };

@@ -24,12 +24,12 @@ pub(in crate::http) fn serve(
     } else if ask.method == Method::DELETE {
         delete(behind, ask).boxed()
     } else {
-        get(behind, ask).boxed()
+        async move { get(&behind, &ask).await }.boxed()
     }
 }
 
-async fn get(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
-    let query = question(&ask)?;
+async fn get(behind: &Behind, ask: &Ask) -> Result<Reply, Refusal> {
+    let query = question(ask)?;
     let read = ask.params.read(query, ask.draw)?;
     let consistency = read.consistency;
     let max_stale = ask.params.max_stale()?;

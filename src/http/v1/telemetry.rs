@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::ACCEPT;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 
@@ -22,7 +21,7 @@ type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 pub(in crate::http) fn metrics(behind: Behind, ask: Ask) -> Served {
     async move {
         let metrics = Metrics::of(&*behind.node);
-        let accept = ask.headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+        let accept = ask.accept.as_deref();
         let is_scraper = accept.is_some_and(|types| {
             types.contains("application/openmetrics-text") || types.contains("version=0.0.4")
         });
