@@ -45,9 +45,9 @@ semver COMMIT="c5d092a":
 netns:
     QUORATE_NETNS=1 cargo test {{small}} --test main formation::partition -- --test-threads=1 --nocapture
 
-# Run the tests that mostly wait for minutes, side by side: just long [formation::long::moved]
-long FILTER="formation::long":
-    cargo test {{small}} --test main -- --ignored {{FILTER}} --test-threads=16
+# Run the tests that wait for ten seconds to several minutes, side by side: just long [formation::long::moved]
+long FILTER="formation::":
+    cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --test-threads=16
 
 # Test the providers against real programs (BIND, moto, Prometheus, a Kubernetes API server), which are first installed into a cache folder.
 stand-ins *ARGS:

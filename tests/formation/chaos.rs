@@ -91,6 +91,7 @@ async fn told(agent: &Agent) -> Vec<(String, String, bool)> {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn broken_sources_delay_nobody_and_each_is_told_with_its_own_error() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);

@@ -37,6 +37,7 @@ async fn an_operator_who_joins_the_wrong_cluster_merges_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn an_address_that_another_cluster_reuses_merges_nothing() {
     for seal in [Seal::Plain, Seal::SameKey, Seal::OwnKeys] {
         let mut pair = Pair::form(seal).await;

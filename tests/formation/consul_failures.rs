@@ -29,6 +29,7 @@ async fn waits_for(newcomer: &Agent, cluster: &Cluster, silent: &str) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn half_a_member_list_founds_nothing() {
     let world = World::new();
     let (servers, cluster) = three(&world).await;
@@ -100,11 +101,13 @@ async fn survivor_with_a_shut_port(door: Door, newcomers: &[u8]) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_survivor_whose_server_port_refuses_is_not_taken_for_empty() {
     survivor_with_a_shut_port(Door::Refusing, &[4, 5, 6]).await;
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_survivor_whose_server_port_is_silent_is_not_taken_for_empty() {
     survivor_with_a_shut_port(Door::Silent, &[4, 5]).await;
 }

@@ -159,6 +159,7 @@ async fn a_copy_of_a_leader_takes_neither_its_place_nor_its_votes() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_server_whose_copy_took_its_place_while_it_was_silent_is_not_heard_again() {
     let world = World::new();
     let servers = world.servers(3, &[]);

@@ -136,6 +136,7 @@ async fn keeps_to_itself(old: &Agent, old_id: &str) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn the_recovery_drill_ends_with_three_voters_all_data_and_the_old_voter_refused() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
@@ -237,6 +238,7 @@ async fn a_recovery_cut_off_after_any_step_is_finished_by_doing_it_again_or_by_s
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_client_of_the_lost_cluster_is_refused_until_it_forgets_it_and_so_is_the_other_survivor()
 {
     let world = World::new();

@@ -111,6 +111,7 @@ async fn an_empty_server_that_knows_only_a_dead_one_waits() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn an_empty_server_that_finds_only_a_client_waits_for_its_dead_servers() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
@@ -176,6 +177,7 @@ pub(super) async fn three_are_stopped(span: Duration) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn an_empty_server_waits_for_three_that_are_stopped() {
     three_are_stopped(Duration::ZERO).await;
 }

@@ -115,6 +115,7 @@ pub(super) async fn round(
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn five_servers_are_replaced_in_rounds_without_a_hand_and_never_shrink_by_failures() {
     let world = World::new();
     let known: Vec<u8> = (1..=SERVERS).collect();

@@ -37,6 +37,7 @@ async fn a_reload_asks_the_sources_anew_although_all_is_well() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_client_that_is_told_that_nobody_leads_looks_for_its_cluster_elsewhere() {
     let world = World::new();
     let (mut servers, client, other, source) = unaware(&world).await;

@@ -187,37 +187,44 @@ pub(super) async fn all_servers_move(kind: Kind, away: Away, count: usize) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_find_all_servers_elsewhere_through_an_api() {
     all_servers_move(Kind::Api, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_that_looked_in_vain_find_all_servers_elsewhere_through_an_api() {
     all_servers_move(Kind::Api, Away::Long, CLIENTS).await;
 }
 
 #[cfg(feature = "aws")]
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_find_all_servers_elsewhere_through_the_ec2_api() {
     all_servers_move(Kind::Ec2, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_find_all_servers_elsewhere_through_a_dns_name() {
     all_servers_move(Kind::Name, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_find_all_servers_elsewhere_through_a_dns_service() {
     all_servers_move(Kind::Service, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_find_all_servers_elsewhere_through_a_file() {
     all_servers_move(Kind::File, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_find_all_servers_elsewhere_through_a_list_that_names_both_places() {
     all_servers_move(Kind::List, Away::Short, CLIENTS).await;
 }
@@ -258,6 +265,7 @@ async fn all_servers_are_replaced(kind: Kind) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn clients_that_stood_still_find_new_servers_in_the_place_of_all_old_ones() {
     all_servers_are_replaced(Kind::List).await;
 }

@@ -41,6 +41,7 @@ async fn a_server_that_left_comes_back_as_a_voter_and_leaves_no_ghost() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_member_that_is_pruned_is_gone_for_good() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);

@@ -59,6 +59,7 @@ async fn credentials_that_are_refused_are_named_with_the_clouds_word() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_cloud_that_asks_for_patience_is_named() {
     three("throttled", Some(error(503, "RequestLimitExceeded"))).await;
 }

@@ -74,6 +74,7 @@ async fn a_newcomer_whose_port_is_shut_says_so_once_it_is_taken_in() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_leader_whose_port_is_shut_is_named_by_the_others_and_hands_leadership_on() {
     let world = World::new();
     let ([first, second, third], gate, client) = three_with_a_gate(&world, 1).await;
