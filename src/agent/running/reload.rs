@@ -100,7 +100,7 @@ impl Settings {
     /// # Errors
     /// If the settings are invalid or a file cannot be used. Nothing is applied then.
     pub(crate) fn reload(&self, reload: &Reload) -> Result<(), String> {
-        let (next, keys) = self.read(reload).inspect_err(|mistakes| {
+        let (next, keys, [rpc, https]) = Self::read(reload).inspect_err(|mistakes| {
             error!(target: "agent", error = mistakes, "settings not reloaded, the old ones stay");
         })?;
         let before = self.now();
@@ -113,6 +113,8 @@ impl Settings {
                 error!(target: "agent", error, "settings not reloaded: cannot update the keyring");
             })?;
         }
+        self.tls.take(&rpc);
+        self.https.take(&https);
         if !left.is_empty() {
             warn!(target: "agent", settings = names(&left), "changed settings need a restart");
         }
@@ -146,17 +148,14 @@ impl Settings {
         Ok(())
     }
 
-    /// Reads settings, keys and certificates. The new certificates are used only if everything is
-    /// valid.
-    fn read(&self, reload: &Reload) -> Result<(Config, Option<Keys>), String> {
+    /// Reads the settings, the gossip keys, and the certificates for the server port and for HTTPS.
+    fn read(reload: &Reload) -> Result<(Config, Option<Keys>, [Tls; 2]), String> {
         let next = (reload.load)()?;
         let keys = gossip_keys::of(&next).map_err(|mistake| mistake.to_string())?;
         let https = Tls::load(&next.tls_of_https());
         let https = https.map_err(|mistake| mistake.to_string())?;
-        let tls = self.tls.reload(&next.tls_of_rpc());
-        tls.map_err(|mistake| mistake.to_string())?;
-        self.https.take(&https);
-        Ok((next, keys))
+        let rpc = Tls::load(&next.tls_of_rpc()).map_err(|mistake| mistake.to_string())?;
+        Ok((next, keys, [rpc, https]))
     }
 }
 
