@@ -27,7 +27,7 @@ async fn join_all(world: &World, at: &Agent) {
 #[tokio::test]
 async fn servers_without_peers_wait_and_say_so() {
     let world = World::new();
-    for server in three_alone(&world) {
+    let check = async |server: &Agent| {
         server.logged("no known peers").await;
         assert_eq!(
             server.get("/v1/status/leader").await,
@@ -37,7 +37,9 @@ async fn servers_without_peers_wait_and_say_so() {
         let (status, body) = server.get("/v1/kv/anything").await;
         assert_eq!((status, body.as_str()), (500, "No cluster leader"));
         assert!(!server.log_text().contains("leadership acquired"));
-    }
+    };
+    // Each read waits seven seconds for a leader, so the servers are checked concurrently.
+    futures_util::future::join_all(three_alone(&world).iter().map(check)).await;
 }
 
 #[tokio::test]
