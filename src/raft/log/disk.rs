@@ -29,14 +29,13 @@ use super::{LogBounds, LogError, next_index};
 use crate::types::RaftId;
 
 /// File size at which the log rolls over to a new file. This also limits memory use, because all
-/// entries of the current file are cached. The cache must fit a server's memory budget of 25 MiB,
-/// and one file must hold the entries that a small cluster retains after a snapshot.
+/// entries of the current file are cached. The cache must fit a server's memory budget of 25 MiB.
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 /// Record count at which the log rolls over to a new file. A size limit alone is not enough,
 /// because each cached entry has a few hundred bytes of overhead.
-const CHUNK_RECORDS: usize = 16 * 1024;
+const CHUNK_RECORDS: usize = 4 * 1024;
 /// Maximum number of cached entries from closed files.
-const CACHE_ITEMS: usize = 4 * 1024;
+const CACHE_ITEMS: usize = 1024;
 /// Maximum total size of cached entries from closed files, in bytes.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Size of the buffer for reading the log at startup.
