@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use openraft::async_runtime::WatchReceiver;
-
 use super::RaftConfig;
 use super::machine::{Machine, Published};
 use super::type_config::{LogId, TypeConfig};
@@ -28,14 +26,11 @@ pub(super) async fn run(
 ) -> Option<()> {
     let threshold = config.snapshot_threshold;
     let count = |last: Option<LogId>| last.map_or(0, |id| id.index().saturating_add(1));
-    let mut metrics = raft.metrics();
+    let (mut applied, mut snapshot) = (raft.watch_apply_progress(), raft.watch_snapshot_progress());
     let mut triggered = None;
     loop {
-        let (applied, covered) = {
-            let now = metrics.borrow_watched();
-            (count(now.last_applied), count(now.snapshot))
-        };
-        let entries = applied.saturating_sub(covered);
+        let covered = count(snapshot.get());
+        let entries = count(applied.get()).saturating_sub(covered);
         // openraft ignores a trigger while it writes a snapshot. So the trigger is repeated when
         // that snapshot is done, or after another `threshold` entries.
         let round = Some((covered, entries / threshold));
@@ -47,6 +42,9 @@ pub(super) async fn run(
             triggered = round;
             raft.trigger().snapshot().await.ok()?;
         }
-        metrics.changed().await.ok()?;
+        tokio::select! {
+            changed = applied.changed() => changed.ok()?,
+            changed = snapshot.changed() => changed.ok()?,
+        }
     }
 }

@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::error::{RaftError, TransferError};
+use super::error::TransferError;
 use super::handle::Raft;
 use super::log::LogStore;
+use super::view::until;
 use crate::types::RaftId;
 
 /// How long [`Raft::shutdown`] waits for the log to close. Flushing the pending writes normally
@@ -28,31 +29,17 @@ impl Raft {
     }
 
     async fn ended(&self) -> String {
-        let mut watch = self.watch_status();
-        let core_ended = async {
-            loop {
-                match watch.changed().await {
-                    Err(RaftError::Stopped { reason }) => return reason,
-                    Err(error) => return error.to_string(),
-                    Ok(()) => {}
-                }
-                if let Some(failure) = watch.status().failure {
-                    return failure;
-                }
-            }
-        };
-        let machine_ended = async {
-            let _end: Option<()> = self.inner.machine_ended.lock().await.recv().await;
-            "the state machine ended".to_owned()
-        };
+        let mut view = self.view();
+        let machine_ended = async { self.inner.machine_ended.lock().await.recv().await };
         // Prefer the most specific reason: the log's error names the file, and the error of
         // openraft's core explains why the state machine ended.
-        tokio::select! {
+        let ended = tokio::select! {
             biased;
-            reason = LogStore::failed(self.inner.log_failure.clone()) => reason,
-            reason = core_ended => reason,
-            reason = machine_ended => reason,
-        }
+            reason = LogStore::failed(self.inner.log_failure.clone()) => return reason,
+            _closed = until(&mut view, |_| false) => "the raft task ended",
+            _closed = machine_ended => "the state machine ended",
+        };
+        self.status().failure.unwrap_or_else(|| ended.to_owned())
     }
 
     /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for the outcome of

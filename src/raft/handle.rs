@@ -21,9 +21,11 @@ use super::log::{Closed, Failure};
 use super::machine::{Machine, Published};
 use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Quorum, Transport};
 use super::pace::Pace;
+use super::read_batch::ReadBatches;
 use super::status::{Contact, Metrics, Status, StatusWatch};
 use super::stores::open_stores;
 use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
+use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, compaction, lease};
 use crate::host::Storage;
@@ -58,7 +60,8 @@ pub(super) struct Inner {
     inbox: Arc<Inbox>,
     published: Arc<Published>,
     book: Arc<AddressBook>,
-    leader_changes: watch::Receiver<()>,
+    view: watch::Receiver<RaftView>,
+    read_batches: ReadBatches,
     /// The last term in which this node gave up leadership, plus one; 0 if it never did. Lease
     /// reads are disabled in that term; see [`lease`].
     revoked: AtomicU64,
@@ -128,11 +131,11 @@ impl Raft {
         tokio::spawn(pace.run());
         let compacting = compaction::run(raft.clone(), Arc::clone(&published), config);
         tokio::spawn(compacting);
-        let (signal, leader_changes) = watch::channel(());
         let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers.contact_timeout());
-        tokio::spawn(status.signal_leaders(signal));
+        let view = view::spawn(status, raft.metrics(), raft.server_metrics());
         let inner = Inner {
-            leader_changes,
+            view,
+            read_batches: ReadBatches::default(),
             inbox,
             metrics: raft.metrics(),
             raft,
@@ -237,23 +240,28 @@ impl Raft {
     /// See [`ReadError`].
     pub async fn read_barrier(&self, freshness: Freshness) -> Result<(), ReadError> {
         let lease = self.inner.timers.read_lease();
+        match freshness {
+            Freshness::Lease if self.is_lease_held(lease) => Ok(()),
+            // There is no valid lease, for example at the start of a term. Heartbeats renew it.
+            Freshness::Lease => {
+                Box::pin(self.confirm(LinearizerOption::new(Some(lease), true))).await
+            }
+            Freshness::Quorum => {
+                let confirm = || Box::pin(self.confirm(ReadPolicy::ReadIndex.into()));
+                Box::pin(self.inner.read_batches.join(confirm)).await
+            }
+        }
+    }
+
+    /// Has openraft confirm this node's leadership, and waits until the state has caught up.
+    async fn confirm(&self, option: LinearizerOption) -> Result<(), ReadError> {
         // On a slow link, confirmation takes up to two round trips: one for the heartbeat in flight
         // and one for a new heartbeat.
         let max_wait = self.inner.timers.lease() * 2;
-        let option = match freshness {
-            Freshness::Lease => {
-                if self.is_lease_held(lease) {
-                    return Ok(());
-                }
-                // There is no valid lease, for example at the start of a term. Heartbeats renew it.
-                LinearizerOption::new(Some(lease), true)
-            }
-            Freshness::Quorum => ReadPolicy::ReadIndex.into(),
-        };
         let raft = &self.inner.raft;
         let request = raft.get_read_linearizer(option.with_wait_timeout(max_wait));
-        let linearizer = Box::pin(request).await?;
-        let ready = Box::pin(linearizer.try_await_ready(raft, Some(max_wait))).await;
+        let linearizer = request.await?;
+        let ready = linearizer.try_await_ready(raft, Some(max_wait)).await;
         match ready {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::NoQuorum),
@@ -329,17 +337,21 @@ impl Raft {
         )
     }
 
+    /// The index of a query's result in [`Self::state`], without cloning the state.
+    pub(crate) fn index_of(&self, query: &Query) -> u64 {
+        self.inner.published.index_of(query)
+    }
+
     /// Answers a query from [`Self::state`], without cloning the state.
     pub(crate) fn query(&self, query: &Query) -> (u64, Answer) {
         self.inner.published.query(query)
     }
 
-    /// Returns a receiver that is notified of future leader changes. Forwarded reads wait on this
-    /// receiver, because [`Self::watch_status`] would wake them on every heartbeat and write.
-    pub(crate) fn leader_changes(&self) -> watch::Receiver<()> {
-        let mut changes = self.inner.leader_changes.clone();
-        changes.mark_unchanged();
-        changes
+    /// Watches the leader and the configuration. The current value counts as seen.
+    pub(crate) fn view(&self) -> watch::Receiver<RaftView> {
+        let mut view = self.inner.view.clone();
+        view.mark_unchanged();
+        view
     }
 
     /// Time between two heartbeats of a leader.

@@ -57,6 +57,10 @@ impl Published {
         self.state.load().query(query)
     }
 
+    pub(super) fn index_of(&self, query: &Query) -> u64 {
+        self.state.load().index_of(query)
+    }
+
     /// The number of keys in the published state.
     pub(super) fn key_count(&self) -> u64 {
         u64::try_from(self.state.load().key_count()).unwrap_or(u64::MAX)

@@ -1,7 +1,8 @@
-//! Records writes in the metrics.
+//! Records metrics about writes and elections.
 
 use std::time::Instant;
 
+use super::status::{ServerState, Status};
 use crate::state::Command;
 use crate::telemetry::series;
 
@@ -25,6 +26,34 @@ pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {
         series::RAFT_COMMIT_TIME.record(took);
         if let Some(series) = of_kind {
             series.record(took);
+        }
+    }
+}
+
+/// Counts elections from samples of the status. A new term reveals an election that began and ended
+/// between two samples.
+#[derive(Debug, Default)]
+pub(super) struct Elections {
+    last_started: Option<u64>,
+    last_won: Option<u64>,
+}
+
+impl Elections {
+    /// Records one sample. On the leader, also records how long ago each voter responded.
+    pub(super) fn record(&mut self, status: &Status) {
+        let has_started = matches!(status.state, ServerState::Candidate | ServerState::Leader);
+        if has_started && self.last_started.replace(status.term) != Some(status.term) {
+            series::RAFT_CANDIDATE.count();
+        }
+        if !status.is_leader() {
+            return;
+        }
+        if self.last_won.replace(status.term) != Some(status.term) {
+            series::RAFT_LEADER.count();
+        }
+        let followers = status.voters().filter(|voter| voter.id != status.id);
+        for ago in followers.filter_map(|voter| voter.last_answer) {
+            series::RAFT_LAST_CONTACT.record(ago);
         }
     }
 }

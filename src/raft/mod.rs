@@ -35,10 +35,12 @@ mod membership;
 mod network;
 pub mod offline;
 mod pace;
+mod read_batch;
 mod snapshot;
 mod status;
 mod stores;
 mod type_config;
+pub(crate) mod view;
 mod watchers;
 
 #[cfg(test)]

@@ -16,17 +16,14 @@ use std::sync::Arc;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use openraft::metrics::RaftServerMetrics;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::config::Timers;
 use super::machine::Machine;
 use super::network::{Connector, Inbox};
+use super::status::ServerMetrics;
 use super::type_config::{Peer, TypeConfig};
 use crate::types::RaftId;
-
-/// Watches the openraft metrics that change only with the vote, the leader or the membership.
-type ServerMetrics = openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
 /// Drives the timers of one raft node.
 pub(super) struct Pace {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::Fatal;
 use openraft::{Instant, RaftMetrics};
-use tokio::sync::watch;
 
 use super::RaftError;
 use super::error::root_cause;
@@ -116,6 +115,9 @@ impl Status {
 
 /// A receiver of openraft's metrics.
 pub(super) type Metrics = openraft::alias::WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
+/// Watches the openraft metrics that change only with the vote, the leader or the membership.
+pub(super) type ServerMetrics =
+    openraft::alias::WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 type DataMetrics =
     openraft::alias::WatchReceiverOf<TypeConfig, openraft::metrics::RaftDataMetrics<TypeConfig>>;
 
@@ -203,15 +205,6 @@ impl StatusWatch {
                 return Ok(status);
             }
             self.changed().await?;
-        }
-    }
-
-    /// Signals every change of the leader until raft stops.
-    pub(super) async fn signal_leaders(mut self, changes: watch::Sender<()>) {
-        let mut known = None;
-        while let Ok(status) = self.wait_for(|status| status.leader != known).await {
-            known = status.leader;
-            changes.send_replace(());
         }
     }
 }

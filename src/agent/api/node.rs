@@ -91,14 +91,13 @@ impl Node for AgentNode {
     }
 
     fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
+        let Some(older) = upgrade::for_older(&read.query, &self.parts.gossip.members()) else {
+            return self.parts.router.ask(call::read(read)).boxed();
+        };
+        read.query = older;
         async {
-            let older = upgrade::for_older(&read.query, &self.parts.gossip.members());
-            let is_translated = older.is_some();
-            read.query = older.unwrap_or(read.query);
             let mut found = self.parts.router.ask(call::read(read)).await?;
-            if is_translated {
-                found.answer = upgrade::from_older(found.answer);
-            }
+            found.answer = upgrade::from_older(found.answer);
             Ok(found)
         }
         .boxed()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, ready};
 
 use crate::agent::common::chain;
 use crate::agent::peers::Peers;
@@ -35,54 +35,45 @@ pub(crate) struct ServerPort {
 }
 
 impl ServerPort {
-    async fn answer(&self, caller: &Caller, envelope: Envelope) -> Result<Response, Refusal> {
-        let Envelope {
-            is_last_hop,
-            request,
-        } = envelope;
-        if matches!(request, Request::Raft(_) | Request::Founding(_)) {
-            self.admit_server(caller)?;
-        }
-        match request.bounded() {
-            Request::Raft(RaftMessage {
-                cluster,
-                has_committed,
-                message,
-            }) => {
+    /// Starts to handle a request. Each kind gets a future of its own size, because the futures of
+    /// blocking queries stay in memory for minutes.
+    fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
+        let envelope: Envelope = protocol::decode(payload).map_err(malformed)?;
+        let party = &caller.remote.party;
+        Ok(match envelope.request.bounded() {
+            Request::Raft(message) => {
+                self.admit_server(caller)?;
                 self.peers.table(Table::note_raft_message);
-                let party = &caller.remote.party;
                 self.generations
                     .check_node(party.node_id, party.generation)
                     .map_err(|stale| Refusal::new(stale.to_string()))?;
-                self.raft_message(
-                    Speech {
-                        cluster,
-                        has_committed,
-                    },
-                    message,
-                )
-                .await
+                reply(self.raft_message(message))
             }
             Request::Founding(message) => {
-                let from = caller.remote.party.node_id;
+                self.admit_server(caller)?;
+                let from = party.node_id;
                 self.peers
                     .table(|table, now| table.note_bootstrap_message(from, now));
-                let answer = self.founding.answer(from, &message).await;
-                answer
-                    .map(Response::Founding)
-                    .map_err(|error| Refusal::new(chain(&error)))
+                reply(async move {
+                    let answer = self.founding.answer(from, &message).await;
+                    answer
+                        .map(Response::Founding)
+                        .map_err(|error| Refusal::new(chain(&error)))
+                })
             }
-            Request::Why => Ok(Response::Why(self.why.said().into())),
-            request if is_last_hop => {
+            Request::Why => reply(ready(Ok(Response::Why(self.why.said().into())))),
+            request if envelope.is_last_hop => {
                 self.peers.table(|table, _| table.note_request());
-                Ok(self.local.answer(&request).await)
+                reply(async move { Ok(self.local.answer(&request).await) })
             }
-            request => Ok(match self.router.forward(request).await {
-                Ok(response) => response,
-                Err(NodeError::NoLeader) if self.router.is_stopping() => Response::NotLeader,
-                Err(error) => Response::Failed(error),
-            }),
-        }
+            request => reply(self.router.forward(request).map(|forwarded| {
+                Ok(match forwarded {
+                    Ok(response) => response,
+                    Err(NodeError::NoLeader) if self.router.is_stopping() => Response::NotLeader,
+                    Err(error) => Response::Failed(error),
+                })
+            })),
+        })
     }
 
     /// If certificates are configured, accepts raft and bootstrap messages only from agents with a
@@ -97,7 +88,16 @@ impl ServerPort {
     }
 
     /// Passes a message to raft if this server accepts messages from the sender's cluster.
-    async fn raft_message(&self, speech: Speech, message: Bytes) -> Result<Response, Refusal> {
+    async fn raft_message(&self, message: RaftMessage) -> Result<Response, Refusal> {
+        let RaftMessage {
+            cluster,
+            has_committed,
+            message,
+        } = message;
+        let speech = Speech {
+            cluster,
+            has_committed,
+        };
         self.founding
             .admit(speech, &message)
             .await
@@ -113,13 +113,20 @@ impl ServerPort {
 }
 
 impl Service for ServerPort {
-    fn call(&self, caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        async move {
-            let refuse = |error: protocol::WireError| Refusal::new(error.to_string());
-            let envelope: Envelope = protocol::decode(&payload).map_err(refuse)?;
-            let response = self.answer(&caller, envelope).await?;
-            protocol::encode(&response).map_err(refuse)
-        }
-        .boxed()
+    fn call(&self, caller: Caller, payload: Bytes) -> Reply<'_> {
+        let started = self.start(&caller, &payload);
+        started.unwrap_or_else(|refusal| ready(Err(refusal)).boxed())
     }
+}
+
+/// The encoded response to a request.
+type Reply<'a> = BoxFuture<'a, Result<Bytes, Refusal>>;
+
+fn reply<'a>(response: impl Future<Output = Result<Response, Refusal>> + Send + 'a) -> Reply<'a> {
+    let encoded = response.map(|response| protocol::encode(&response?).map_err(malformed));
+    encoded.boxed()
+}
+
+fn malformed(error: impl std::error::Error) -> Refusal {
+    Refusal::new(error.to_string())
 }

@@ -2,7 +2,6 @@
 
 pub(crate) mod error;
 pub(crate) mod members;
-pub(crate) mod raft_view;
 pub(crate) mod tasks;
 
 use std::error::Error;

@@ -29,7 +29,6 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{error, warn};
 
 use crate::agent::common::publish;
-use crate::agent::common::raft_view::RaftView;
 use crate::agent::common::{End, chain};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
@@ -40,6 +39,7 @@ use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::join::{Action, Engine, Event, Notice, Outcome, Policy, SourceId};
 use crate::raft::Raft;
+use crate::raft::view::RaftView;
 use crate::types::Member;
 use crate::why::{Listing, Refused};
 use lookup::{HostList, Lookup};

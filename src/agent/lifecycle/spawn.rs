@@ -8,7 +8,6 @@ use super::auto_reload;
 use crate::agent::api::coordinate;
 use crate::agent::api::server_port::ServerPort;
 use crate::agent::common::End;
-use crate::agent::common::raft_view::{RaftView, follow};
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::agent::membership::cluster_id;
@@ -21,9 +20,10 @@ use crate::agent::running::register::AgentCatalogue;
 use crate::agent::running::{Parts, register, removal};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
-use crate::agent::server::{addresses, metrics, rejoin_age};
+use crate::agent::server::{addresses, rejoin_age};
 use crate::agent::why::{self, Publisher};
 use crate::raft::Raft;
+use crate::raft::view::RaftView;
 use crate::rpc::Listener;
 
 /// Starts the tasks that run on both servers and clients.
@@ -109,7 +109,6 @@ pub(super) fn server(
     tasks.spawn("reconcile", duties.run(move || membership.cluster()));
     let sessions = session_timers::run(raft.clone(), parts.raft_view.clone(), local.timers());
     tasks.spawn("sessions", sessions);
-    tasks.spawn("metrics", metrics::run(raft.clone()));
     tasks.spawn(
         "addresses",
         addresses::run(parts.gossip.watch(), raft.clone(), parts.raft_view.clone()),
@@ -138,17 +137,15 @@ pub(super) fn raft_view(
     end: mpsc::Sender<End>,
     tasks: &Tasks,
 ) -> watch::Receiver<RaftView> {
-    let (view, seen) = watch::channel(RaftView::default());
-    if let Some(raft) = raft {
-        tasks.spawn("raft-status", async move {
-            let failure = async {
-                let reason = raft.failed().await;
-                let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
-            };
-            tokio::join!(follow(raft.clone(), view), failure);
-        });
-    }
-    seen
+    let Some(raft) = raft else {
+        return watch::channel(RaftView::default()).1;
+    };
+    let view = raft.view();
+    tasks.spawn("raft-failure", async move {
+        let reason = raft.failed().await;
+        let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
+    });
+    view
 }
 
 /// Starts the task that probes other servers and fills the table of peers.

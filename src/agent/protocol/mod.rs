@@ -141,11 +141,11 @@ impl Request {
 
 /// A request with its routing information.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Envelope {
+pub(crate) struct Envelope<R = Request> {
     /// The request was sent to the presumed leader, which must not forward it again.
     pub(crate) is_last_hop: bool,
     /// The request itself.
-    pub(crate) request: Request,
+    pub(crate) request: R,
 }
 
 /// The response, one variant for each kind of request.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::session_timers::SessionTimers;
@@ -91,7 +91,7 @@ impl Local {
 
     /// Returns once the leader differs from `from`.
     pub(crate) async fn leader_changed(&self, from: Option<SocketAddr>) {
-        let mut changes = self.raft.leader_changes();
+        let mut changes = self.raft.view();
         while self.leader() == from && changes.changed().await.is_ok() {}
     }
 
@@ -113,7 +113,7 @@ impl Local {
             Request::Autopilot => self.autopilot(),
             Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
             Request::SnapshotChunk(id) => {
-                let chunk = self.snapshots.next(*id).await;
+                let chunk = Box::pin(self.snapshots.next(*id)).await;
                 chunk.map_or_else(Response::Failed, Response::SnapshotChunk)
             }
             Request::RenewSession(id) => self.renew(*id).await,
@@ -205,21 +205,17 @@ impl Local {
         let Some(min) = read.min_index else {
             return Response::Found(self.find(read));
         };
-        let looking = Box::pin(
-            self.stopping
-                .run_until_cancelled(self.blocking_read(read, min)),
-        );
-        let Some(found) = looking.await else {
+        Box::pin(self.wait_for_change(read, min)).await;
+        if self.stopping.is_cancelled() {
             return Response::NotLeader;
-        };
-        // Leadership may have been lost while the read waited.
-        match barrier {
-            Some(barrier) => match self.barrier(barrier).await {
-                Ok(()) => Response::Found(found),
-                Err(response) => response,
-            },
-            None => Response::Found(found),
         }
+        // Leadership may have been lost while the read waited.
+        if let Some(barrier) = barrier
+            && let Err(response) = self.barrier(barrier).await
+        {
+            return response;
+        }
+        Response::Found(self.find(read))
     }
 
     /// This server's advertised RPC address.
@@ -283,14 +279,20 @@ impl Local {
             })
     }
 
-    /// Blocks until the query's index exceeds `min` or the wait time expires, then runs the query.
-    async fn blocking_read(&self, read: &Read, min: u64) -> Found {
-        let until = Instant::now() + read.wait;
+    /// Waits until the query's index exceeds `min`, the wait time expires, or the agent stops.
+    async fn wait_for_change(&self, read: &Read, min: u64) {
         let watch = self.raft.watch(&read.query);
-        while self.raft.state().index_of(&read.query) <= min
-            && timeout_at(until, watch.changed()).await.is_ok()
-        {}
-        self.find(read)
+        let changed = async || {
+            while self.raft.index_of(&read.query) <= min {
+                watch.changed().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = changed() => {}
+            () = sleep(read.wait) => {}
+            () = self.stopping.cancelled() => {}
+        }
     }
 
     /// This server's copy of the state, and how long ago it last heard from the leader; `None` if

@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::agent::common::members::alive_servers;
@@ -84,10 +85,13 @@ impl Router {
     /// # Errors
     /// `NoServers` immediately if this client knows no server. Otherwise the error of the last
     /// attempt, once `rpc_hold_timeout` has expired.
-    pub(crate) async fn ask<T>(&self, call: Call<T>) -> Result<T, NodeError> {
+    pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
-        let response = self.forward(call.request).await;
-        (call.answer)(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
+        // An `async fn` would store the request once more, for as long as a query blocks.
+        let Call { request, answer } = call;
+        self.forward(request).map(move |response| {
+            answer(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
+        })
     }
 
     /// Like [`Self::ask`], for another agent's request, whose response is passed on as it is.
@@ -148,11 +152,12 @@ impl Router {
             return Box::pin(self.attempt_as_client(request, deadline)).await;
         };
         match local.answer(request).await {
-            Response::NotLeader => match local.leader() {
-                Some(leader) => Box::pin(self.ask_leader(local, leader, request, deadline)).await,
-                None => Attempt::Again(NodeError::NoLeader),
-            },
-            response => verdict(response),
+            Response::NotLeader => {}
+            response => return verdict(response),
+        }
+        match local.leader() {
+            Some(leader) => Box::pin(self.ask_leader(local, leader, request, deadline)).await,
+            None => Attempt::Again(NodeError::NoLeader),
         }
     }
 
@@ -163,14 +168,12 @@ impl Router {
         request: &Request,
         deadline: Instant,
     ) -> Attempt {
-        let sent = self.send(leader, request, true, deadline);
-        if request.is_change() {
-            return sent.await;
-        }
         // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
         tokio::select! {
-            tried = sent => tried,
-            () = local.leader_changed(Some(leader)) => Attempt::Again(NodeError::NoLeader),
+            tried = self.send(leader, request, true, deadline) => tried,
+            () = local.leader_changed(Some(leader)), if !request.is_change() => {
+                Attempt::Again(NodeError::NoLeader)
+            }
         }
     }
 
@@ -178,16 +181,12 @@ impl Router {
         let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
             return Attempt::Fatal(NodeError::NoServers);
         };
-        let sent = self.send(server.addr, request, false, deadline);
-        let tried = if request.is_change() {
-            sent.await
-        } else {
-            // Reads are safe to retry, so abandon this attempt if the server hangs or is gone.
-            tokio::select! {
-                tried = sent => tried,
-                () = self.gone(server.addr) => Attempt::Again(NodeError::NoLeader),
-                () = self.silent(server) => Attempt::Again(NodeError::NoLeader),
-            }
+        // Reads are safe to retry, so abandon this attempt if the server is gone or hangs.
+        let is_read = !request.is_change();
+        let tried = tokio::select! {
+            tried = self.send(server.addr, request, false, deadline) => tried,
+            () = self.gone(server.addr), if is_read => Attempt::Again(NodeError::NoLeader),
+            () = self.silent(server), if is_read => Attempt::Again(NodeError::NoLeader),
         };
         if !matches!(tried, Attempt::Answer(_)) {
             self.peers.table(|table, _| table.demote(server.to));
@@ -250,11 +249,11 @@ impl Router {
         is_last_hop: bool,
         deadline: Instant,
     ) -> Attempt {
-        let envelope = Envelope {
+        let encoded = protocol::encode(&Envelope {
             is_last_hop,
-            request: request.clone(),
-        };
-        let payload = match protocol::encode(&envelope) {
+            request,
+        });
+        let payload = match encoded {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
         };

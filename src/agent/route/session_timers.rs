@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
 use crate::agent::common::lock;
-use crate::agent::common::raft_view::{RaftView, until};
 use crate::raft::Raft;
+use crate::raft::view::{RaftView, until};
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::{Session, SessionId};
 
@@ -180,9 +180,7 @@ mod tests {
         let cluster = crate::raft::tests::Cluster::in_memory();
         let nodes = cluster.found(&[crate::types::RaftId::new(1)]).await;
         let raft = crate::raft::tests::leader(&nodes).await;
-        let (view, seen) = watch::channel(RaftView::default());
-        tokio::spawn(crate::agent::common::raft_view::follow(raft.clone(), view));
-        tokio::spawn(run(raft.clone(), seen, Arc::default()));
+        tokio::spawn(run(raft.clone(), raft.view(), Arc::default()));
         sleep(RETRY_DELAY * 2).await;
         let node = crate::state::NodeRecord {
             id: crate::types::NodeId::new(1),

@@ -15,7 +15,6 @@ use tracing::{info, warn};
 
 use crate::agent::common::End;
 use crate::agent::common::members::alive_servers;
-use crate::agent::common::raft_view::RaftView;
 use crate::agent::join::failures;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
@@ -30,6 +29,7 @@ use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::http::{NodeError, OWN_ADDRESS};
 use crate::raft::Raft;
+use crate::raft::view::RaftView;
 use crate::services::Services;
 use crate::tls::Tls;
 use crate::types::{Address, Reason};

@@ -15,13 +15,13 @@ use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::agent::common::raft_view::RaftView;
 use crate::agent::protocol::call;
 use crate::agent::protocol::upgrade;
 use crate::agent::route::Router;
 use crate::config::Config;
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
+use crate::raft::view::RaftView;
 use crate::services::{Catalogue, Services};
 use crate::state::{
     Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::agent::common::members::alive_servers;
-use crate::agent::common::raft_view::RaftView;
 use crate::raft::Raft;
+use crate::raft::view::RaftView;
 use crate::types::Member;
 
 /// Passes on the addresses that live servers announce by gossip, and passes them on again when
@@ -43,7 +43,6 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::agent::common::raft_view::follow;
     use crate::host::Storage;
     use crate::http::fake::server;
     use crate::raft::{Peer, RaftConfig, Transport, TransportError};
@@ -92,9 +91,7 @@ mod tests {
         let raft = Raft::start(settings, own_id, Storage::Nowhere, transport);
         let raft = raft.await.unwrap();
         let (_members, told) = watch::channel(Arc::from([own, other]));
-        let (view, seen) = watch::channel(RaftView::default());
-        tokio::spawn(follow(raft.clone(), view));
-        tokio::spawn(run(told, raft.clone(), seen));
+        tokio::spawn(run(told, raft.clone(), raft.view()));
         // Gossip knows the new address before raft has any peer, and the list does not change
         // again.
         tokio::task::yield_now().await;

@@ -3,7 +3,6 @@
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;
 pub(crate) mod leader;
-pub(crate) mod metrics;
 pub mod recover;
 pub(crate) mod rejoin_age;
 pub(crate) mod removed;

@@ -18,9 +18,9 @@ use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use crate::agent::common::lock;
-use crate::agent::common::raft_view::RaftView;
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
+use crate::raft::view::RaftView;
 use crate::types::{Reason, Stage};
 use crate::why::{Listing, Report, Said, decide};
 use facts::Gatherer;

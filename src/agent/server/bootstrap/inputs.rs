@@ -6,13 +6,13 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::common::End;
-use crate::agent::common::raft_view::RaftView;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::Peers;
 use crate::bootstrap::{self, Server};
 use crate::datadir::DataDirError;
 use crate::gossip::Gossip;
+use crate::raft::view::RaftView;
 use crate::raft::{Raft, RaftError};
 use crate::rpc::Pool;
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Founding, messages};
-use crate::agent::common::raft_view::until;
 use crate::agent::server::leader::{peers, servers};
 use crate::autopilot::quorum_lost;
 use crate::raft::Status;
+use crate::raft::view::until;
 use crate::types::ClusterId;
 use crate::why::Said;
 

@@ -15,11 +15,11 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
-use crate::agent::common::raft_view::{RaftView, until};
 use crate::agent::peers::Peers;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
 use crate::gossip::Gossip;
 use crate::peers::{Probe, Question};
+use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::state::Command;
 use crate::tls::Tls;

@@ -1,0 +1,99 @@
+//! The part of raft's status that seldom changes: the leader and the configuration.
+//!
+//! The full status changes with every heartbeat and every write. Tasks that watch the view instead
+//! stay asleep while the cluster is stable.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::measure::Elections;
+use super::status::{Metrics, ServerMetrics, Status, StatusWatch};
+use crate::types::RaftId;
+
+/// How often the status is polled. openraft sends no event when a leader stops responding.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The leader and the configuration. On a client it is empty and never changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct RaftView {
+    /// Whether this server is the leader.
+    pub(crate) is_leader: bool,
+    /// The leader's address, which may be this server's own.
+    pub(crate) leader: Option<SocketAddr>,
+    /// The servers of the raft configuration.
+    pub(crate) peers: Vec<(RaftId, SocketAddr)>,
+}
+
+impl From<&Status> for RaftView {
+    fn from(status: &Status) -> Self {
+        let peers = status.peers.iter();
+        Self {
+            is_leader: status.is_leader(),
+            leader: status.leader.as_ref().map(|(_, peer)| peer.rpc_addr),
+            peers: peers.map(|entry| (entry.id, entry.peer.rpc_addr)).collect(),
+        }
+    }
+}
+
+/// Starts the task that keeps the view up to date. When raft stops, the task empties the view and
+/// closes its channel.
+pub(super) fn spawn(
+    status: StatusWatch,
+    all: Metrics,
+    server: ServerMetrics,
+) -> watch::Receiver<RaftView> {
+    let (sender, view) = watch::channel(RaftView::default());
+    tokio::spawn(publish(status, all, server, sender));
+    view
+}
+
+async fn publish(
+    mut watch: StatusWatch,
+    all: Metrics,
+    mut server: ServerMetrics,
+    view: watch::Sender<RaftView>,
+) {
+    let mut elections = Elections::default();
+    loop {
+        // Check before reading the status, which is then at least as new as the last event.
+        let is_current = has_caught_up(&all, &server);
+        let status = watch.status();
+        elections.record(&status);
+        let now = RaftView::from(&status);
+        if *view.borrow() != now {
+            view.send_replace(now);
+        }
+        let is_running = async {
+            if is_current && status.leader.is_some() {
+                server.changed().await.is_ok()
+            } else {
+                // Any heartbeat may show that there is a leader again.
+                watch.changed().await.is_ok()
+            }
+        };
+        if status.failure.is_some() || timeout(POLL_INTERVAL, is_running).await == Ok(false) {
+            break;
+        }
+    }
+    view.send_replace(RaftView::default());
+}
+
+/// Whether the full metrics already show the last change of the server metrics. openraft publishes
+/// the server metrics first.
+fn has_caught_up(all: &Metrics, server: &ServerMetrics) -> bool {
+    let (all, server) = (all.borrow_watched(), server.borrow_watched());
+    (all.vote, all.state, all.current_leader) == (server.vote, server.state, server.current_leader)
+        && all.membership_config.log_id() == server.membership_config.log_id()
+}
+
+/// Waits until the view satisfies `is_wanted`. Returns false if raft stops first.
+pub(crate) async fn until(
+    view: &mut watch::Receiver<RaftView>,
+    is_wanted: impl FnMut(&RaftView) -> bool,
+) -> bool {
+    view.wait_for(is_wanted).await.is_ok()
+}
