@@ -28,9 +28,10 @@ use quorate_providers::Query;
 type Failure = Box<dyn Error + Send + Sync>;
 type Agents = BTreeMap<String, Agent>;
 
-/// A client that has just found the servers may answer late. The output does not wait for it.
+/// Timeout for querying an agent's leader. It is short so that a client that is still connecting to
+/// the servers does not delay the output.
 const ASK_TIMEOUT: Duration = Duration::from_millis(20);
-/// Far longer than forming the cluster takes.
+/// Timeout for the cluster to form; far longer than it normally takes.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[tokio::main]

@@ -4,7 +4,7 @@
 //! This module contains no code. The pages describe the current version; the [decisions](adr) give
 //! the reasons. A decision that no longer holds is replaced by a new one, not changed.
 
-/// A first cluster, ways to find peers, and daily commands.
+/// Starting a first cluster, discovering peers, and everyday commands.
 #[doc = include_str!("getting-started.md")]
 pub mod getting_started {}
 
@@ -51,11 +51,11 @@ pub mod settings {}
 #[doc = include_str!("codes.md")]
 pub mod codes {}
 
-/// How members are found to be gone, and figures.
+/// Gossip failure detection, with measurements.
 #[doc = include_str!("gossip.md")]
 pub mod gossip {}
 
-/// TLS between agents: the files, the switches, reloads, and what is said when it does not fit.
+/// TLS between agents: certificate files, settings, reloading and error messages.
 #[doc = include_str!("tls.md")]
 pub mod tls {}
 
@@ -73,15 +73,15 @@ pub mod web_page {}
 #[doc = include_str!("storage.md")]
 pub mod storage {}
 
-/// Sizes, numbers and times that the agent limits.
+/// The agent's limits on sizes, counts and durations.
 #[doc = include_str!("limits.md")]
 pub mod limits {}
 
-/// How a running cluster gets a new version, and what a change must keep.
+/// Rolling upgrades, and the compatibility rules for code changes.
 #[doc = include_str!("upgrades.md")]
 pub mod upgrades {}
 
-/// How fast it is: the commands that measure, and what they showed.
+/// Benchmark commands and results.
 #[doc = include_str!("benchmarks.md")]
 pub mod benchmarks {}
 

@@ -1,4 +1,5 @@
-//! The file of `/v1/snapshot`: a gzipped tar archive of `meta.json`, `state.bin` and `SHA256SUMS`.
+//! The snapshot format of `/v1/snapshot`: a gzipped tar archive of `meta.json`, `state.bin` and
+//! `SHA256SUMS`.
 //!
 //! The layout is Consul's, so that backup tools can verify it. The content of `state.bin` differs
 //! from Consul's. All functions here block, for a time that grows with the size of the state.
@@ -19,7 +20,8 @@ const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
 
-/// The largest archive in bytes, packed or unpacked. Random data grow a little when compressed.
+/// Maximum size of an archive in bytes, compressed or not. The extra eighth allows for
+/// incompressible data, which gzip makes slightly larger.
 pub(crate) const ARCHIVE_BYTES_MAX: usize = EXPORT_BYTES_MAX + EXPORT_BYTES_MAX / 8;
 
 /// The content of `meta.json`.
@@ -83,7 +85,7 @@ impl Archive {
             }
             entry.read_to_end(files.entry(name).or_default())?;
         }
-        // gzip notices a truncated file only at its end.
+        // Read to the end, because the gzip decoder detects truncation only at the trailer.
         io::copy(&mut tar.into_inner(), &mut io::sink())?;
         let mut take = |name| {
             let missing = || io::Error::other(format!("it does not contain {name}"));
@@ -101,7 +103,7 @@ impl Archive {
         Ok(Self { meta, export })
     }
 
-    /// The state in the archive.
+    /// Deserialises the state machine snapshot in the archive.
     pub(crate) fn state(&self) -> io::Result<State> {
         State::import(&self.export).map_err(io::Error::other)
     }

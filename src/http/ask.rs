@@ -1,7 +1,7 @@
-//! A request as the endpoints see it: method, rest of the path, parameters, body.
+//! Request parsing for the handlers: method, path suffix, query parameters and body.
 //!
-//! Everything that a client sends is decoded and limited here, by Consul's rules. The random part
-//! of a blocking read's wait is an argument, so that parsing can be tested.
+//! Client input is decoded and size-limited here, following Consul's rules. The random number for a
+//! blocking query's jitter is passed in, so that parsing is deterministic in tests.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -21,14 +21,14 @@ use crate::state::Query;
 use crate::types::Loose;
 use crate::types::duration;
 
-/// The default for the longest value of a key, in bytes (`kv_max_value_size`).
+/// Default maximum size of a KV value in bytes (`kv_max_value_size`).
 pub const VALUE_BYTES_MAX: usize = 512 * 1024;
 
-/// Up to this fraction of the wait is added at random, so that clients which started together do
-/// not all return at the same moment (as in Consul).
+/// A blocking query waits up to `wait / JITTER_DIVISOR` longer at random, so that clients which
+/// started together do not all return at the same moment (as in Consul).
 const JITTER_SHARE: u32 = 16;
 
-/// How long a client may take to send a value. Chosen: enough for half a MiB at 17 KiB/s.
+/// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
 const VALUE_WITHIN: Duration = Duration::from_secs(30);
 
 /// The defaults for parameters that a request omits.
@@ -36,16 +36,15 @@ const VALUE_WITHIN: Duration = Duration::from_secs(30);
 struct Unsaid {
     /// How long a blocking query waits.
     wait: Duration,
-    /// The longest wait of a blocking query, without the random part, also if the request asks for
-    /// more.
+    /// Upper limit on the wait that a blocking query may request, before jitter is added.
     wait_max: Duration,
-    /// How old an answer may be; `None`: only the leader answers.
+    /// Maximum staleness of a result. With `None`, reads go to the leader.
     max_stale: Option<Duration>,
 }
 
 impl Unsaid {
-    /// `path` is the endpoint's: `discovery_max_stale` applies only to answers about nodes and
-    /// services.
+    /// Returns the defaults for the endpoint at `path`. `discovery_max_stale` applies only to the
+    /// catalog and health endpoints.
     fn new(config: &HttpConfig, path: &str) -> Self {
         let is_discovery = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/");
         let stale = config.discovery_max_stale;
@@ -66,7 +65,7 @@ pub(super) struct Params {
 }
 
 impl Params {
-    /// Reads the parameters of a request. Invalid escapes are kept as far as possible.
+    /// Parses the query string. Invalid percent-escapes are passed through where possible.
     pub(super) fn new(uri: &Uri) -> Self {
         let pairs = QueryString::<Vec<(String, String)>>::try_from_uri(uri);
         Self {
@@ -82,14 +81,14 @@ impl Params {
         self
     }
 
-    /// How old an answer may be if the request does not say.
+    /// The configured staleness limit, unless the request selects a consistency mode itself.
     fn unsaid_stale(&self) -> Option<Duration> {
         const WORDS: [&str; 5] = ["stale", "consistent", "leader", "cached", "max_stale"];
         let says_it = WORDS.iter().any(|word| self.has(word));
         self.unsaid.max_stale.filter(|_| !says_it)
     }
 
-    /// The first value of a parameter; empty if it has none.
+    /// The first value of a parameter. A parameter without a value, such as `?stale`, yields `""`.
     pub(super) fn value(&self, name: &str) -> Option<&str> {
         let pair = self.pairs.iter().find(|(known, _)| known == name)?;
         Some(&pair.1)
@@ -120,15 +119,14 @@ impl Params {
         self.value(name).is_some()
     }
 
-    /// Whether the request concerns all keys below a prefix. Consul ignores the value of `recurse`:
-    /// if a client sends `recurse=false` with a DELETE, Consul deletes every key below the prefix.
-    /// Here the value counts.
+    /// Whether the request applies to all keys under a prefix. Unlike Consul, this honours
+    /// `recurse=false`. Consul ignores the value, so such a DELETE removes the whole subtree there.
     pub(super) fn recurses(&self) -> bool {
         let value = self.value("recurse");
         value.is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
-    /// How old the answer to a stale read may be; `None` for any age.
+    /// Maximum staleness that a stale read accepts; `None` means unlimited.
     pub(super) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
         if let Some(age) = self.unsaid_stale() {
             return Ok(Some(age));
@@ -151,7 +149,7 @@ impl Params {
         Ok(Some(number))
     }
 
-    /// All parameters as they were sent, sorted by name, as Consul's error texts quote them.
+    /// The raw query string with its parameters sorted, as Consul's error messages quote it.
     pub(super) fn sorted(&self) -> String {
         let mut pairs: Vec<&str> = self.encoded.split('&').collect();
         pairs.sort_unstable();
@@ -171,8 +169,8 @@ impl Params {
         }
     }
 
-    /// How long a blocking read waits at most. `draw` is a random number from 0 up to 1, the
-    /// fraction of the longest random part that is added.
+    /// The timeout of a blocking query, including jitter. `random` is in `0.0..1.0` and scales the
+    /// jitter from zero to its maximum.
     pub(super) fn wait(&self, draw: f64) -> Result<Duration, Refusal> {
         let wait = match self.filled("wait") {
             None => self.unsaid.wait,
@@ -188,7 +186,8 @@ impl Params {
         Ok(wait.saturating_add(jitter))
     }
 
-    /// Adds the conditions of the request to a query. See [`Self::wait`] for `draw`.
+    /// Combines a query with the request's consistency and blocking parameters. See [`Self::wait`]
+    /// for `random`.
     pub(super) fn read(&self, query: Query, draw: f64) -> Result<Read, Refusal> {
         let consistency = self.consistency()?;
         let wait = self.wait(draw)?;
@@ -216,11 +215,11 @@ fn parse_u64(text: &str) -> Option<u64> {
 pub(super) struct Ask {
     /// One of the methods that the endpoint accepts.
     pub(super) method: Method,
-    /// The path after the endpoint's own path, decoded; may be empty.
+    /// The decoded path after the endpoint's prefix: `a/b` for `/v1/kv/a/b`. May be empty.
     pub(super) rest: String,
-    /// The parameters.
+    /// The query parameters.
     pub(super) params: Params,
-    /// A random number from 0 up to 1.
+    /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
     pub(super) draw: f64,
     /// A copy of the `Accept` header. Header values point into the connection's read buffer, so
     /// keeping one would make hyper allocate a second buffer of 8 KiB.
@@ -245,7 +244,7 @@ impl Ask {
         }
     }
 
-    /// The body, for an endpoint that limits it by itself.
+    /// Returns the raw body. The handler must enforce its own size and time limits.
     pub(super) fn into_body(self) -> Body {
         self.body
             .into_inner()
@@ -260,8 +259,8 @@ impl Ask {
         parse_json(&self.into_value(Bound::USUAL).await?)
     }
 
-    /// Reads the body as a JSON object. The names of its fields may be written in all ways that
-    /// Consul's clients use.
+    /// Reads the body as a JSON object. [`Loose`] accepts the different spellings of field names
+    /// that Consul clients use.
     ///
     /// # Errors
     /// Like [`Self::into_json`], and 400 if it is not an object.
@@ -270,11 +269,11 @@ impl Ask {
         Ok(Loose::new(body)?)
     }
 
-    /// Reads the body as the value of a key.
+    /// Reads the whole body into memory.
     ///
     /// # Errors
-    /// Status 413 if it is too long, 400 if it ends early, 408 if it does not arrive within 30
-    /// seconds.
+    /// Status 413 if the body exceeds the limit, 400 if it is truncated, and 408 if it does not
+    /// arrive within 30 seconds.
     pub(super) async fn into_value(self, bound: Bound) -> Result<Bytes, Refusal> {
         let body = self.into_body();
         if let Some(len) = body.size_hint().exact()
@@ -288,7 +287,7 @@ impl Ask {
     }
 }
 
-/// The most bytes of a body, and the name of the setting with that limit.
+/// Maximum size of a request body in bytes, and the setting that the error message refers to.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bound {
     pub(super) max: usize,
@@ -296,7 +295,7 @@ pub(super) struct Bound {
 }
 
 impl Bound {
-    /// The limit for endpoints without a setting.
+    /// The limit for endpoints whose body size is not configurable.
     pub(super) const USUAL: Self = Self::of_value(VALUE_BYTES_MAX);
 
     pub(super) const fn of_value(max: usize) -> Self {
@@ -315,7 +314,8 @@ pub(super) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
     serde_json::from_slice(body).map_err(|error| Refusal::decode(&error))
 }
 
-/// Reads a body whose announced length may be wrong or missing.
+/// Buffers a body, enforcing the limit on the bytes received, because `Content-Length` may be wrong
+/// or missing.
 async fn collect(body: Body, bound: Bound) -> Result<Bytes, Refusal> {
     let mut chunks = body.into_data_stream();
     let mut value = BytesMut::new();
@@ -346,7 +346,7 @@ pub(super) fn decode_path(path: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// Whether every character of a decoded path is printable. Consul answers 400 to others.
+/// Whether every character of a decoded path is printable. Consul rejects other paths with 400.
 pub(super) fn is_printable(path: &str) -> bool {
     path.chars()
         .all(|c| c == ' ' || !(c.is_control() || c.is_whitespace()))

@@ -1,4 +1,4 @@
-//! The JSON of `/v1/operator/autopilot/`.
+//! JSON types for `/v1/operator/autopilot/`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -101,11 +101,11 @@ impl AutopilotConfigJson {
     }
 }
 
-/// How many characters of an unknown key are shown.
+/// Maximum number of characters of an unknown key to quote in an error message.
 const KEY_SHOWN_MAX: usize = 40;
 
 impl AutopilotConfigJson {
-    /// Parses the settings that a client sent. Keys may be in any case, as in Go.
+    /// Parses the settings in a request body. Keys are case-insensitive, as in Go's JSON decoder.
     ///
     /// # Errors
     /// The body is not an object, or has an unknown or repeated key.
@@ -122,7 +122,7 @@ impl AutopilotConfigJson {
                 return Err(format!("there is no key {key:?}; see what GET shows"));
             };
             if value.is_null() {
-                // Missing settings have their default.
+                // Treat null like an omitted setting, which gets its default.
                 continue;
             }
             if taken.insert((*own).clone(), value).is_some() {
@@ -154,7 +154,7 @@ impl From<AutopilotConfigJson> for AutopilotConfig {
     }
 }
 
-/// The answer of `/v1/operator/autopilot/health`.
+/// The response of `/v1/operator/autopilot/health`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct HealthJson {
@@ -221,13 +221,13 @@ fn serf_status(server: &AutopilotServer) -> &'static str {
     server.status.map_or("none", MemberStatus::as_str)
 }
 
-/// The answer of `/v1/operator/autopilot/state`.
+/// The response of `/v1/operator/autopilot/state`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct AutopilotStateJson {
     /// Whether every server is healthy.
     pub healthy: bool,
-    /// How many more voters may fail.
+    /// How many more voters can fail without losing quorum.
     pub failure_tolerance: u64,
     /// Equal to `failure_tolerance`, because there are no redundancy zones.
     pub optimistic_failure_tolerance: u64,
@@ -239,7 +239,7 @@ pub struct AutopilotStateJson {
     pub voters: Vec<String>,
 }
 
-/// A server in the answer of `state`.
+/// A server in [`AutopilotStateJson`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct AutopilotServerJson {
@@ -254,15 +254,15 @@ pub struct AutopilotServerJson {
     pub node_status: String,
     /// Its program version.
     pub version: String,
-    /// Time since it last answered the leader.
+    /// Time since the server last responded to the leader.
     pub last_contact: GoDuration,
-    /// The leader's term, if the server has answered in it.
+    /// The leader's term if the server has responded during that term; otherwise 0.
     pub last_term: u64,
     /// The last log index that it is known to have.
     pub last_index: u64,
-    /// Whether it is alive, answers in time and keeps up.
+    /// Whether the server is alive, responds in time and keeps up with the leader's log.
     pub healthy: bool,
-    /// Since when it has been healthy or unhealthy.
+    /// When `healthy` last changed (RFC 3339).
     pub stable_since: String,
     /// `leader`, `voter` or `non-voter`.
     pub status: String,

@@ -1,8 +1,8 @@
-//! Answers that the agent keeps up to date for requests with `?cached`.
+//! The agent's cache for requests with `?cached`.
 //!
-//! The first request is sent to the servers. From then on the agent itself waits for changes of the
-//! answer, and the same request is answered at once, with the answer's age. Answers that are no
-//! longer requested are dropped.
+//! A cache miss goes to the servers. A background task then keeps the entry fresh with blocking
+//! queries, so later requests are served immediately, along with the entry's age. Unused entries
+//! are evicted.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,34 +15,34 @@ use tokio_util::task::AbortOnDropHandle;
 use super::node::{Consistency, Found, Node, NodeError, Read};
 use crate::state::Query;
 
-/// The most answers in the cache. Further requests are answered without it.
+/// Maximum number of entries. When the cache is full, new queries bypass it.
 const ENTRIES_MAX: usize = 1_000;
 
-/// How long an answer is kept without being requested.
+/// An entry that has not been requested for this long may be evicted.
 const UNUSED_FOR: Duration = Duration::from_mins(10);
 
-/// How long the agent waits for a change before it asks again.
+/// Timeout of the blocking query that refreshes an entry.
 const WAIT: Duration = Duration::from_mins(1);
 
-/// Pause after a failed request to the servers.
+/// Delay before retrying a failed refresh.
 const REST: Duration = Duration::from_secs(1);
 
-/// An answer. Its age is zero while the servers keep it up to date.
+/// The result of a cache lookup. `age` is zero as long as background refreshes succeed.
 #[derive(Debug, Clone)]
 pub(super) struct Cached {
     pub(super) found: Found,
-    /// Whether the answer was in the cache already.
+    /// Whether the result was already in the cache.
     pub(super) is_hit: bool,
     pub(super) age: Duration,
 }
 
-/// The answers by query.
+/// Cached results, keyed by query.
 #[derive(Debug, Default)]
 pub(super) struct Cache {
     entries: Mutex<HashMap<String, Entry>>,
 }
 
-/// An answer, and since when the servers have failed to update it.
+/// The latest result and, if refreshes are failing, the time of the first failure.
 type Latest = (Found, Option<Instant>);
 
 #[derive(Debug)]
@@ -54,12 +54,12 @@ struct Entry {
 
 impl Cache {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Entry>> {
-        // Entries are inserted and removed as a whole, so a panic of another thread leaves no
-        // damage.
+        // Poisoning can be ignored: entries are inserted and removed whole, so a panic cannot leave
+        // the map inconsistent.
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The answer from the cache, or from the servers if it is not there yet.
+    /// Returns the cached result, or queries the servers on a miss.
     pub(super) async fn read(
         &self,
         node: &Arc<dyn Node>,
@@ -113,7 +113,8 @@ fn question(query: &Query, min_index: Option<u64>) -> Read {
 
 async fn refresh(node: Arc<dyn Node>, query: Query, latest: watch::Sender<Latest>) {
     while !latest.is_closed() {
-        // After a failure the read does not block, so that the age is reset at once.
+        // After a failure, use a non-blocking read, so that the entry's age is reset as soon as the
+        // servers are reachable again.
         let index = match &*latest.borrow() {
             (found, None) => Some(found.index),
             _ => None,

@@ -9,13 +9,13 @@ use crate::types::{
     SessionId, Weights, duration,
 };
 
-/// The shortest and the longest TTL of a session.
+/// Minimum and maximum session TTL.
 const TTL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_hours(24));
 
-/// How long a lock stays free after it was lost, if the session does not say.
+/// Default lock delay: how long a lock cannot be acquired after its session is invalidated.
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 
-/// A lock delay below this number is in seconds, otherwise in nanoseconds.
+/// A numeric `LockDelay` below this threshold is read as seconds; otherwise as nanoseconds.
 const SECONDS_BELOW: u64 = 1_000;
 
 /// The body of `PUT /v1/catalog/register`.
@@ -119,7 +119,7 @@ pub(super) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
     })
 }
 
-/// Parses a check, and the name of its node, which may be missing.
+/// Parses a check. Also returns its node name, which is empty if omitted.
 pub(super) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
     let node = body.text("Node")?;
     let id = body.text("CheckID")?;
@@ -153,7 +153,7 @@ pub(super) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
     Ok((node, check))
 }
 
-/// The type of a check, from the field of its definition that names the target.
+/// Infers a check's type from the field that is set in its definition (`HTTP`, `TCP`, ...).
 fn kind_of(definition: &str) -> &'static str {
     let Ok(definition) = serde_json::from_str(definition).map(Loose::new) else {
         return "";
@@ -174,7 +174,7 @@ fn kind_of(definition: &str) -> &'static str {
         ("AliasNode", "alias"),
         ("AliasService", "alias"),
     ];
-    // Clients in Go send every field, the unused ones as empty texts.
+    // Go clients send every field, with empty strings for the unused ones.
     let found = kinds.iter().find(|(field, _)| {
         definition
             .take(field)
@@ -214,9 +214,9 @@ pub(super) fn session(mut body: Loose, own: &str, id: SessionId) -> Result<Sessi
     })
 }
 
-/// The node's checks on which the session depends. `Checks` is the older name of the field. An
-/// empty list means none. Otherwise only `NodeChecks` can leave out `serfHealth`, which says
-/// whether gossip reaches the node.
+/// The node checks that the session depends on: `NodeChecks` plus the legacy field `Checks`. The
+/// gossip liveness check `serfHealth` is added by default, unless `NodeChecks` is present or
+/// `Checks` is an empty list.
 fn node_checks(body: &mut Loose) -> Result<Vec<String>, Refusal> {
     let (has_new, has_old) = (body.has("NodeChecks"), body.has("Checks"));
     let (mut checks, more) = (body.texts("NodeChecks")?, body.texts("Checks")?);
@@ -315,7 +315,8 @@ fn locality(body: &mut Loose) -> Result<Option<Locality>, Refusal> {
     }))
 }
 
-/// A field that is stored and returned unchanged.
+/// Takes a field that is stored without interpretation, as a JSON string. Returns an empty string
+/// for a missing field or `{}`.
 fn kept(body: &mut Loose, name: &str) -> String {
     let value = body.take(name);
     let is_empty =

@@ -1,5 +1,5 @@
-//! The JSON of nodes, services, checks and sessions. Names and order of the fields, and which are
-//! omitted if empty, are Consul's.
+//! JSON types for nodes, services, checks and sessions. Field names, field order and the omission
+//! of empty fields match Consul.
 
 use std::collections::BTreeMap;
 
@@ -256,7 +256,8 @@ impl ServiceNodeJson {
 }
 
 impl CheckJson {
-    /// Changes the form for transactions: without tags, the field is null instead of an empty list.
+    /// Converts to the form used in transaction results, where empty `ServiceTags` are null, not
+    /// `[]`.
     pub(super) fn in_txn(mut self) -> Self {
         self.service_tags = self.service_tags.filter(|tags| !tags.is_empty());
         self
@@ -352,7 +353,7 @@ const fn weights(weights: Weights) -> WeightsJson {
     }
 }
 
-/// The settings of a proxy. An ordinary service has default settings here.
+/// The `Proxy` field of a service. A service that is not a proxy gets Consul's empty defaults.
 fn proxy(text: &str) -> Value {
     if text.is_empty() {
         return json!({"Mode": "", "MeshGateway": {}, "Expose": {}});

@@ -1,9 +1,9 @@
-//! The `ContentHash` of a service, computed as Consul's agents do, so that a client that waits
-//! with a hash sees no change when its agent is replaced.
+//! Computes a service's `ContentHash` as Consul does, so that a client blocking on `?hash` sees no
+//! change when Quorate replaces its Consul agent.
 //!
-//! Texts and numbers are hashed with FNV-1. Lists chain their items in order; maps and records
-//! combine theirs with exclusive or. The settings of the service mesh are hashed as text, so
-//! services with such settings get another value than in Consul.
+//! Strings and numbers are hashed with FNV-1. Lists chain the hashes of their items in order; maps
+//! and structs XOR the hashes of their entries. Service mesh settings are hashed as JSON strings,
+//! so the hash of a service that has them differs from Consul's.
 
 use crate::types::Service;
 

@@ -12,11 +12,11 @@ use tracing::debug;
 use crate::host::Stream;
 use crate::tls::{TLS_FIRST_BYTE, Tls, linger};
 
-/// The answer to a request without TLS on a TLS port, in Go's words.
+/// The response to a plaintext request on a TLS port. It matches Go's HTTP server.
 const PLAIN: &[u8] =
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
 
-/// A listener of the API.
+/// A TCP or unix socket listener for the HTTP API, with optional TLS.
 #[derive(Debug)]
 pub struct Door {
     listener: Listener,
@@ -29,7 +29,7 @@ enum Listener {
     Unix(UnixListener),
 }
 
-/// The client's address; `None` for unix sockets and for requests of the agent itself.
+/// The client's IP address; `None` for unix sockets and in-process requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Origin(pub(super) Option<IpAddr>);
 
@@ -59,7 +59,7 @@ impl From<UnixListener> for Door {
 }
 
 impl Door {
-    /// Uses TLS on this listener, with the certificates that are current at each connection.
+    /// Enables TLS. Each new connection uses the most recently loaded certificates.
     #[must_use]
     pub fn with_tls(self, tls: Tls) -> Self {
         Self {
@@ -68,7 +68,7 @@ impl Door {
         }
     }
 
-    /// The certificates, if it uses TLS.
+    /// The TLS configuration, if TLS is enabled.
     pub(super) const fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
@@ -92,7 +92,8 @@ impl Door {
 }
 
 impl Visitor {
-    /// Sends a short text without waiting. The socket is new, so its buffer has room.
+    /// Best-effort, non-blocking write of a short message. The socket is new, so its send buffer
+    /// has room.
     pub(super) fn tell(&self, words: &[u8]) {
         drop(match self {
             Self::Tcp(stream) => stream.try_write(words),
@@ -107,7 +108,7 @@ impl Visitor {
         }
     }
 
-    /// Does the TLS handshake; `None` if it fails or takes too long.
+    /// Performs the TLS handshake. Returns `None` on failure or timeout.
     pub(super) async fn seal(self, tls: &Tls, within: Duration) -> Option<Stream> {
         let mut stream = self.into_stream();
         let sealing = async {

@@ -1,8 +1,8 @@
-//! The checks that all endpoints share: methods, unsupported parameters, the datacenter, and common
-//! headers.
+//! Request dispatch and the handling common to all endpoints: allowed methods, unsupported
+//! parameters, the datacenter and response headers.
 //!
-//! A parameter that has a meaning in Consul but not here is refused and not ignored, because the
-//! answer would be wrong. Parameters that Consul ignores are ignored here too.
+//! A parameter that Consul supports but Quorate does not is rejected, because ignoring it would
+//! produce a wrong response. Parameters that Consul ignores are ignored here too.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use super::ui::Page;
 use crate::services::Services;
 use crate::types::Announcement;
 
-/// What the endpoints need to answer requests.
+/// A cheaply cloneable handle to the state that all handlers share.
 #[derive(Clone)]
 pub(super) struct Behind(Arc<Shared>);
 
@@ -43,18 +43,19 @@ impl Deref for Behind {
     }
 }
 
-/// The parts of [`Behind`], which all requests share.
+/// The contents of a [`Behind`].
 pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
-    /// What the agent announced at its start. Use it for the name and the datacenter, which never
-    /// change: [`Node::own`] also describes every setting, which costs more than most requests.
+    /// The agent's gossip announcement at startup. Use it for the node name and datacenter, which
+    /// never change. [`Node::own`] also serialises every setting, which costs more than serving
+    /// most requests.
     pub(super) own: Announcement,
-    /// Held while a filter expression is evaluated, so that many of them cannot use all processors.
+    /// Serialises `?filter` evaluation, so that concurrent filters cannot occupy every CPU.
     pub(super) filtering: Mutex<()>,
     /// Held while a snapshot is restored.
     pub(super) restoring: Arc<Mutex<()>>,
-    /// Answers for requests with `?cached`.
+    /// Cached results for requests with `?cached`.
     pub(super) cache: Arc<Cache>,
     /// The settings of the API.
     pub(super) rules: Rules,
@@ -79,7 +80,8 @@ impl Behind {
         }))
     }
 
-    /// Answers a request, with the common headers, and compressed if the client accepts that.
+    /// Handles a request, adds the common headers, and compresses the response if the client
+    /// accepts gzip.
     ///
     /// The request is consumed before the future is created, because a blocking query keeps that
     /// future in memory for minutes.
@@ -107,7 +109,7 @@ impl Behind {
         }
     }
 
-    /// Like [`Self::read`]. If the answer is older than the request allows, the leader is asked.
+    /// Like [`Self::read`], but retries on the leader if a stale result is older than `max_stale`.
     pub(super) fn read_within(
         &self,
         read: Read,
@@ -131,8 +133,8 @@ impl Behind {
         Box::pin(reading).right_future()
     }
 
-    /// Answers a read. A blocking read ends early when the agent stops, so that the stop does not
-    /// wait for its clients.
+    /// Performs a read. A blocking query fails as soon as the agent starts to shut down, so that it
+    /// does not delay the shutdown.
     pub(super) fn read(&self, read: Read) -> impl Future<Output = Result<Found, Refusal>> {
         let is_blocking = read.min_index.is_some();
         let reading = self.node.read(read);
@@ -160,7 +162,7 @@ impl Behind {
     }
 }
 
-/// The endpoint for a path. If several match, the one with the longest path.
+/// Finds the endpoint for a path. The longest match wins.
 fn endpoint_of(path: &str) -> Option<&'static Endpoint> {
     let matching = ENDPOINTS.iter().filter(|endpoint| {
         let rest = path.strip_prefix(endpoint.path);
@@ -169,7 +171,7 @@ fn endpoint_of(path: &str) -> Option<&'static Endpoint> {
     matching.max_by_key(|endpoint| endpoint.path.len())
 }
 
-/// The answer for an unknown path.
+/// The response for an unknown path.
 fn unknown(path: &str) -> Response<Body> {
     let text = match path {
         "/" => return Reply::text("Quorate agent: the API is below /v1/").into_response(),
@@ -220,7 +222,8 @@ fn serve(
         .boxed()
 }
 
-/// Runs the checks that all endpoints share, then the endpoint's own, and returns the parameters.
+/// Checks access rules, unsupported parameters and the datacenter, and returns the parsed query
+/// parameters.
 fn check(
     endpoint: &Endpoint,
     behind: &Behind,
@@ -246,7 +249,7 @@ fn check(
     }
 }
 
-/// Refuses namespaces and partitions, with the texts of Consul's community edition.
+/// Rejects namespaces and partitions, with the error messages of Consul's community edition.
 fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), Refusal> {
     let features = [
         (
@@ -281,7 +284,8 @@ fn with_allow(endpoint: &Endpoint, mut response: Response<Body>) -> Response<Bod
     response
 }
 
-/// Adds the headers of every answer. There are no ACLs, so everything is allowed.
+/// Adds the headers that every response carries. The ACL policy is always `allow`, because ACLs are
+/// not supported.
 fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
     const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
     let headers = response.headers_mut();

@@ -12,21 +12,21 @@ use super::v1::{
 };
 use super::v1::{agent_checks, agent_services};
 
-/// Answers a request that passed the common checks.
+/// Handles a request that passed the common checks.
 type Handler = fn(Behind, Ask) -> BoxFuture<'static, Result<Reply, Refusal>>;
 
-/// One row of the table.
+/// An entry in the routing table.
 #[derive(Debug)]
 pub(super) struct Endpoint {
     /// The path. If it ends with a slash, the endpoint serves everything below it.
     pub(super) path: &'static str,
-    /// The accepted methods, in the order of the header `Allow`.
+    /// The accepted methods, in the order that the `Allow` header lists them.
     pub(super) methods: &'static [Method],
-    /// Whether the parameter `dc` selects a datacenter. Endpoints of the agent itself ignore it.
+    /// Whether the `dc` parameter selects a datacenter. Agent-local endpoints ignore that
+    /// parameter.
     pub(super) is_routed: bool,
     /// The parameters that are refused.
     pub(super) refuses: &'static [Unsupported],
-    /// The handler.
     pub(super) handler: Handler,
 }
 

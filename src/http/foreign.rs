@@ -1,8 +1,9 @@
-//! Refuses writes that come from another web page.
+//! Protection against cross-site request forgery (CSRF).
 //!
-//! A web page can make the browser send requests to any address that the user's machine reaches,
-//! such as an agent on loopback. The page cannot read the answer, but the write would be done.
-//! Browsers send headers that say where a request comes from; other programs do not.
+//! A web page can make the browser send requests to any address that the user's machine can reach,
+//! such as an agent on loopback. The page cannot read the response, but a write would still take
+//! effect. Browsers identify a request's origin in headers; other clients do not, and are
+//! unaffected.
 
 use axum::http::{HeaderMap, Method, header};
 
@@ -11,14 +12,14 @@ use super::reply::Refusal;
 /// A header that browsers set on requests to loopback and over TLS. Web pages cannot set it.
 const SITE: &str = "sec-fetch-site";
 
-/// A header that this agent's own page sets. Another page can set it only if this agent permits it
-/// in a preflight request, which it does not.
+/// A header that the built-in web UI sets. A cross-origin page could set it only if the agent
+/// allowed that in a CORS preflight response, which it does not.
 const OWN_PAGE: &str = "x-requested-with";
 
-/// Refuses a write that another web page sends.
+/// Rejects cross-origin writes from browsers.
 ///
-/// A page from another port of the same machine counts as another page. Behind a proxy that changes
-/// `Host`, the agent's own page is recognised by the header that it sets.
+/// A different port on the same host is a different origin. Behind a proxy that rewrites `Host`,
+/// the built-in web UI is recognised by its `X-Requested-With` header.
 pub(super) fn refuse_foreign(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let is_own = match text(SITE) {
@@ -37,7 +38,7 @@ pub(super) fn refuse_foreign(method: &Method, headers: &HeaderMap) -> Result<(),
     ))
 }
 
-/// Whether an origin, `http://name:port`, belongs to a host, `name:port`.
+/// Whether an `Origin` header (`http://name:port`) matches a `Host` header (`name:port`).
 fn is_at(origin: &[u8], host: &[u8]) -> bool {
     let name = origin
         .strip_prefix(b"http://")

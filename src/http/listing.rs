@@ -1,5 +1,4 @@
-//! Lists, in the way in which all endpoints return them: sorted by distance, filtered, and with
-//! their index.
+//! Helpers for endpoints that return lists: `?cached`, `?filter`, `?near` and the index headers.
 
 use std::time::Duration;
 
@@ -13,17 +12,17 @@ use super::reply::{Refusal, Reply};
 use crate::state::{Answer, Query};
 use crate::types::Coordinate;
 
-/// The index and age of an answer.
+/// Metadata of a read (index, staleness, cache status), reported in the response headers.
 #[derive(Debug)]
 pub(super) struct Freshness {
     found: Found,
     consistency: Consistency,
-    /// Whether the answer was in the cache, and its age; `None` if the cache was not used.
+    /// Whether the read was a cache hit, and the entry's age; `None` without `?cached`.
     cached: Option<(bool, Duration)>,
 }
 
 impl Freshness {
-    /// A reply with JSON and the headers of a read.
+    /// Builds a JSON reply with this metadata in its headers.
     pub(super) fn reply<T: Serialize>(self, ask: &Ask, body: &T) -> Result<Reply, Refusal> {
         let reply = Reply::json(&ask.params, body)?;
         let reply = reply.with_freshness(&self.found, self.consistency);
@@ -34,7 +33,7 @@ impl Freshness {
     }
 }
 
-/// Answers a query with the conditions of the request.
+/// Runs a query with the request's consistency, blocking and cache parameters.
 pub(super) async fn read(
     behind: &Behind,
     ask: &Ask,
@@ -68,7 +67,7 @@ pub(super) async fn read(
     Ok((answer, freshness))
 }
 
-/// Answers a query. `shape` converts the answer to JSON.
+/// Runs a query and builds the reply. `shape` converts the result to its JSON type.
 pub(super) async fn answer<T: Serialize>(
     behind: Behind,
     ask: &Ask,
@@ -79,7 +78,7 @@ pub(super) async fn answer<T: Serialize>(
     found.reply(ask, &shape(answer)?)
 }
 
-/// Answers a query with a list, nearest first if requested, and filtered by `?filter`.
+/// Runs a query and replies with a list, filtered by `?filter` and sorted by `?near`.
 pub(super) async fn list<T: Serialize>(
     behind: Behind,
     ask: &Ask,
@@ -144,7 +143,7 @@ async fn filtered<T: Serialize>(items: Vec<T>, text: &str) -> Result<Vec<T>, Ref
     Ok(taken)
 }
 
-/// The network coordinates. Any server may answer, because distances need not be exact.
+/// Reads all network coordinates. A stale read is enough, because distances are only estimates.
 pub(super) async fn coordinates(behind: &Behind) -> Result<Vec<(String, Coordinate)>, Refusal> {
     let read = Read {
         query: Query::Coordinates { node: None },

@@ -1,8 +1,8 @@
-//! The HTTP API: Consul's paths, parameters, headers, JSON and texts, on top of an agent behind a
-//! trait.
+//! The Consul-compatible HTTP API: paths, parameters, headers, JSON and error messages.
 //!
-//! This module parses, limits and formats; the data come from [`Node`]. The small [`Client`] of the
-//! command line is here too, so that server and client share the definitions of the JSON.
+//! This module parses requests, enforces limits and formats responses. It gets its data from the
+//! agent through the [`Node`] trait. The CLI's [`Client`] is here too, so that server and client
+//! share the JSON types.
 
 mod archive;
 mod ask;

@@ -26,10 +26,11 @@ use crate::why::{Details, Report, ServerWord};
 pub(crate) const OWN_ADDRESS: &str =
     "is this agent's own address, and joining oneself joins nobody; name another agent's";
 
-/// Why a request failed. The client sees the text, which is Consul's if Consul has one.
+/// Why a request failed. The message is sent to the client, and matches Consul's where Consul has
+/// an equivalent error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeError {
-    /// There was no leader, or none that can be reached, within the hold time.
+    /// No leader was elected or reachable before the request's hold timeout expired.
     #[error("No cluster leader")]
     NoLeader,
     /// This agent is a client and knows no server.
@@ -41,7 +42,7 @@ pub enum NodeError {
     /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// Any other error. The text says what failed, where, and what to do.
+    /// Any other error. The message explains what failed, where, and what to do.
     #[error("{0}")]
     Failed(String),
 }
@@ -58,29 +59,29 @@ pub enum Consistency {
     Stale,
 }
 
-/// A query with its conditions.
+/// A query with its consistency and blocking options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Read {
     /// The query.
     pub query: Query,
     /// The consistency.
     pub consistency: Consistency,
-    /// If set, answer only when the index is higher, or the wait is over.
+    /// If set, block until the result's index exceeds this value or `wait` has elapsed.
     pub min_index: Option<u64>,
-    /// How long to wait for `min_index`, including the random part.
+    /// How long to wait for `min_index`, including jitter.
     pub wait: Duration,
 }
 
-/// An answer with its index and age.
+/// The result of a read, with its raft index and staleness.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
-    /// The answer.
+    /// The query result.
     pub answer: Answer,
     /// The raft index of the data; never below 1.
     pub index: u64,
-    /// Whether the answering server knows a leader.
+    /// Whether the responding server knows a leader.
     pub known_leader: bool,
-    /// Milliseconds since the answering server heard from its leader; 0 on the leader.
+    /// Milliseconds since the responding server heard from its leader; 0 on the leader.
     pub last_contact_ms: u64,
 }
 
@@ -97,7 +98,7 @@ pub struct RaftPeer {
     pub is_leader: bool,
     /// Whether it is a voter; otherwise it is a learner.
     pub is_voter: bool,
-    /// The last log index that it is known to have, if the leader answers.
+    /// The last log index that the server is known to have. Only the leader can report this.
     pub last_index: u64,
 }
 
@@ -127,15 +128,15 @@ pub struct AutopilotServer {
     pub is_leader: bool,
     /// Whether it is a voter; otherwise it is a learner.
     pub is_voter: bool,
-    /// Whether it is alive, answers in time and keeps up.
+    /// Whether the server is alive, responds in time and keeps up with the leader's log.
     pub is_healthy: bool,
-    /// Time since it last answered the leader; `None` if it never did.
+    /// Time since the server last responded to the leader; `None` if it never has.
     pub last_contact: Option<Duration>,
-    /// The leader's term, if the server has answered in it; otherwise 0.
+    /// The leader's term if the server has responded during that term; otherwise 0.
     pub last_term: u64,
     /// The last log index that it is known to have.
     pub last_index: u64,
-    /// Since when it has been healthy or unhealthy, in milliseconds since the Unix epoch.
+    /// When `is_healthy` last changed, in milliseconds since the Unix epoch.
     pub stable_since_ms: u64,
 }
 
@@ -144,7 +145,7 @@ pub struct AutopilotServer {
 pub struct AutopilotReport {
     /// The servers, sorted by name; empty until a new leader has checked them.
     pub servers: Vec<AutopilotServer>,
-    /// How many more voters may fail.
+    /// How many more voters can fail without losing quorum.
     pub failure_tolerance: u64,
 }
 
@@ -157,7 +158,7 @@ pub enum PeerName {
     Address(String),
 }
 
-/// A bootstrap that an operator ended.
+/// A bootstrap attempt that an operator abandoned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Abandoned {
     /// The id that the cluster would have had.
@@ -172,7 +173,7 @@ pub struct Abandoned {
 /// The index and age of a snapshot that a server took.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSnapshot {
-    /// The index of the last change in it.
+    /// The raft index of the last change in the snapshot.
     pub index: u64,
     /// Whether the server knew a leader.
     pub known_leader: bool,
@@ -180,10 +181,10 @@ pub struct SavedSnapshot {
     pub last_contact_ms: u64,
 }
 
-/// A snapshot, with its archive as it arrives from the server.
+/// A snapshot's metadata and its archive, streamed from the server.
 pub type SnapshotDownload = (SavedSnapshot, BoxStream<'static, Result<Bytes, NodeError>>);
 
-/// Groups of values by name, as `info` prints them.
+/// Statistics by section and name, as `quorate info` prints them.
 pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
 
 /// What `/v1/agent/self` shows about this agent.
@@ -195,11 +196,12 @@ pub struct Own {
     pub settings: serde_json::Value,
     /// The configured metadata of the node.
     pub meta: BTreeMap<String, String>,
-    /// The groups of `info`.
+    /// The statistics that `quorate info` prints.
     pub stats: Stats,
 }
 
-/// The agent behind the API. It forwards requests to the leader and holds them while there is none.
+/// The agent, as the HTTP API sees it. Implementations forward requests to the leader, and wait for
+/// one to be elected if necessary.
 pub trait Node: Send + Sync + 'static {
     /// Describes this agent.
     fn own(&self) -> Own;
@@ -213,12 +215,12 @@ pub trait Node: Send + Sync + 'static {
     /// The addresses of the voters; empty before there is a cluster.
     fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>>;
 
-    /// Joins the agent at an address that an operator wrote. Returns the number of other agents
+    /// Joins the cluster through an operator-supplied address. Returns the number of other agents
     /// that were reached.
     fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>>;
 
-    /// Leaves the cluster, and returns one line for each step. When it returns, the process is
-    /// about to end. Without `force`, it refuses if the remaining servers would have no quorum.
+    /// Leaves the cluster, and returns a message for each step taken. The process exits soon
+    /// afterwards. Without `force`, fails if the remaining servers would have no quorum.
     fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>>;
 
     /// Marks a failed member as left, or forgets it if `prune` is set.
@@ -228,10 +230,10 @@ pub trait Node: Send + Sync + 'static {
         prune: bool,
     ) -> BoxFuture<'a, Result<(), NodeError>>;
 
-    /// Lets the leader write a command to the log. Returns once it is committed and applied.
+    /// Submits a command to the leader. Returns once it is committed and applied.
     fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>>;
 
-    /// Answers a read.
+    /// Performs a read.
     fn read(&self, read: Read) -> BoxFuture<'_, Result<Found, NodeError>>;
 
     /// Renews a session; `None` if it does not exist.
@@ -243,7 +245,7 @@ pub trait Node: Send + Sync + 'static {
         Box::pin(async { Err(NodeError::Failed(text)) })
     }
 
-    /// Lets a server take a snapshot of the state.
+    /// Requests a snapshot of the state from a server.
     fn save_snapshot(
         &self,
         _consistency: Consistency,
@@ -271,17 +273,18 @@ pub trait Node: Send + Sync + 'static {
     /// Server health from the leader.
     fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>>;
 
-    /// Lets the leader remove a server from the raft configuration.
+    /// Requests that the leader remove a server from the raft configuration.
     fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// Lets the leader hand leadership to the server with this node id or raft id, or to the one
-    /// with the longest log.
+    /// Transfers leadership to the server with the given node id or raft id. With `None`, picks the
+    /// server with the longest log.
     fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// Reloads the settings. Returns when that is done, or with every mistake in them.
+    /// Reloads the configuration and waits for the result. An error lists every invalid setting.
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>>;
 
-    /// Reads or changes the gossip keys of all live members. The default has no members.
+    /// Lists or changes the gossip keys of all live members. The default implementation returns an
+    /// empty list.
     fn keyring(&self, _change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
         Box::pin(std::future::ready(Vec::new()))
     }
@@ -296,21 +299,23 @@ pub trait Node: Send + Sync + 'static {
         None
     }
 
-    /// Why this agent does not serve, or that it does. Answers at once.
+    /// Reports whether this agent is ready to serve, and if not, why. Does not block.
     fn why(&self) -> Report;
 
-    /// What the join sources listed, and the state of the bootstrap. Answers at once.
+    /// Reports the addresses that each join source returned, and the bootstrap's progress. Does not
+    /// block.
     fn why_details(&self) -> Details {
         Details::default()
     }
 
-    /// Returns when [`Self::why`] or [`Self::why_details`] may have changed, apart from ages.
+    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed in
+    /// anything but elapsed times.
     fn why_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }
 
-    /// What every server reports about itself, sorted by name. All are asked at the same time, with
-    /// one second to answer.
+    /// Collects every server's readiness report, sorted by name. Servers are queried concurrently,
+    /// with a timeout of one second.
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
         Box::pin(async { Vec::new() })
     }
@@ -332,6 +337,6 @@ pub trait Node: Send + Sync + 'static {
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
-    /// Ends a bootstrap that this server has promised to take part in and that cannot finish.
+    /// Abandons a stuck bootstrap attempt that this server has promised to take part in.
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>>;
 }

@@ -1,18 +1,18 @@
-//! The JSON of the operator endpoints, except the raft configuration.
+//! JSON types for the operator endpoints, except the raft configuration.
 
 use serde::{Deserialize, Serialize};
 
 use super::node::Abandoned;
 
-/// The answer of `/v1/operator/raft/transfer-leader`.
+/// The response of `/v1/operator/raft/transfer-leader`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct SuccessJson {
-    /// Always true, because failures are errors.
+    /// Always true; failures are reported with an HTTP error status.
     pub(super) success: bool,
 }
 
-/// The answer of `/v1/operator/bootstrap/abandon`, which Consul does not have.
+/// The response of `/v1/operator/bootstrap/abandon`, which Consul does not have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct AbandonedJson {

@@ -1,7 +1,7 @@
-//! The replies of endpoints, and the one mapping from errors to status codes and texts.
+//! Handler replies, and the mapping from errors to HTTP status codes and messages.
 //!
-//! The body of an error is plain text in Consul's words. Errors never contain secrets, because the
-//! modules in which they occur do not add any.
+//! Error bodies are plain text and follow Consul's wording. Nothing is redacted here: the modules
+//! that create errors keep secrets out of them.
 
 use std::time::Duration;
 
@@ -30,11 +30,11 @@ const X_CONSUL_KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-know
 const X_CONSUL_LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
 const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
 
-/// Initial sizes, with which the headers and the body of a small answer never have to grow.
+/// Initial capacities, large enough that a small response needs no reallocation.
 const HEADERS_USUAL: usize = 12;
 const BODY_BYTES_USUAL: usize = 512;
 
-/// A request that failed or was refused. The client sees the text.
+/// An HTTP error response. `text` is the body, and `reason` is the `X-Consul-Reason` header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub(super) struct Refusal {
@@ -54,7 +54,7 @@ impl Refusal {
         Self::bad(format!("Request decode failed: {error}"))
     }
 
-    /// Adds a prefix to the text.
+    /// Prepends `what` to the message.
     pub(super) fn within(self, what: &str) -> Self {
         Self {
             text: format!("{what}: {}", self.text),
@@ -72,7 +72,7 @@ impl Refusal {
         Self::new(StatusCode::UNAUTHORIZED, "Coordinate support disabled")
     }
 
-    /// 413 with this text.
+    /// 413 with a custom message.
     pub(super) fn too_many(text: impl Into<String>) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, text)
     }
@@ -86,22 +86,22 @@ impl Refusal {
         }
     }
 
-    /// 403: this client may not do that.
+    /// 403: the client is not allowed to make this request.
     pub(super) fn forbidden(text: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, text)
     }
 
-    /// 404 with Consul's text.
+    /// 404 with a message.
     pub(super) fn not_found(text: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, text)
     }
 
-    /// 500: the request is valid, but the answer is not available.
+    /// 500: the request is valid, but could not be served.
     pub(super) fn failed(text: impl Into<String>) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 
-    /// 500: the answer does not fit the query.
+    /// 500: the state machine returned the wrong kind of result for the query.
     pub(super) fn mismatch() -> Self {
         Self::failed("the state gave an answer to another question")
     }
@@ -119,7 +119,7 @@ impl Refusal {
         )
     }
 
-    /// 413: the body is too long. `len` is its announced length.
+    /// 413: the body is too large. `len` is its `Content-Length`, if known.
     pub(super) fn too_large(len: Option<u64>, bound: Bound) -> Self {
         let len = len.map_or_else(String::new, |len| format!("({len} bytes)"));
         Self::new(
@@ -132,7 +132,7 @@ impl Refusal {
         )
     }
 
-    /// 503: the agent is stopping and no longer holds requests.
+    /// 503: the agent is shutting down and no longer serves blocking queries.
     pub(super) fn stopping() -> Self {
         Self {
             reason: Some("stopping"),
@@ -264,7 +264,7 @@ impl Reply {
         }
     }
 
-    /// Adds the header that explains the status.
+    /// Adds the `X-Consul-Reason` header, which explains the status.
     pub(super) fn with_reason(mut self, reason: &str) -> Self {
         self.headers
             .extend(HeaderValue::from_str(reason).map(|text| (X_CONSUL_REASON, text)));
@@ -277,7 +277,7 @@ impl Reply {
         self
     }
 
-    /// 200 with a text of several lines.
+    /// 200 with the lines as plain text.
     pub(super) fn lines(lines: &[String]) -> Self {
         Self {
             body: Bytes::from(lines.join("\n")),
@@ -295,8 +295,8 @@ impl Reply {
         }
     }
 
-    /// The answer to a probe: 200 if the condition holds, otherwise 503. The body is the reason in
-    /// both cases.
+    /// The response to a health probe: 200 if the probe passes, otherwise 503. The body is the
+    /// reason in both cases.
     pub(super) fn probe(is_so: bool, reason: String) -> Self {
         Self {
             status: if is_so {
@@ -320,7 +320,7 @@ impl Reply {
         }
     }
 
-    /// 200 with the bytes of a value, with headers that keep browsers from running it.
+    /// 200 with a raw KV value. The headers stop browsers from executing it as HTML or script.
     pub(super) fn raw(value: Bytes) -> Self {
         let policy = HeaderName::from_static("content-security-policy");
         Self {
@@ -333,7 +333,7 @@ impl Reply {
         }
     }
 
-    /// Adds the headers of an answer from the agent's cache.
+    /// Adds `X-Cache`, and `Age` on a cache hit.
     pub(super) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
         let state = if is_hit { "HIT" } else { "MISS" };
         self.headers.push((
@@ -345,14 +345,14 @@ impl Reply {
         self
     }
 
-    /// Adds the index header for answers whose index is not a raft index.
+    /// Adds `X-Consul-Index` for endpoints whose index is not a raft index.
     pub(super) fn with_index(mut self, index: u64) -> Self {
         let name = HeaderName::from_static("x-consul-index");
         self.headers.push((name, index.max(1).into()));
         self
     }
 
-    /// Adds the header with a hash of the answer, with which a client can wait for a change.
+    /// Adds `X-Consul-ContentHash`. A client passes it back as `?hash` to wait for a change.
     pub(super) fn with_content_hash(mut self, hash: &str) -> Self {
         let name = HeaderName::from_static("x-consul-contenthash");
         self.headers
@@ -360,8 +360,8 @@ impl Reply {
         self
     }
 
-    /// Adds the headers of a read. The index is never below 1: with 0, a client would not block,
-    /// but ask again at once, for ever.
+    /// Adds the index, leader and consistency headers of a read. The index is at least 1, because a
+    /// query with `?index=0` does not block and the client would busy-loop.
     pub(super) fn with_freshness(mut self, found: &Found, asked: Consistency) -> Self {
         let effective = match asked {
             Consistency::Default => "leader",

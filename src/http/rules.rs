@@ -43,7 +43,8 @@ impl Rules {
         if networks.is_empty() || method.is_safe() {
             return Ok(());
         }
-        // On a socket for both IPv4 and IPv6, an IPv4 client's address is written as IPv6.
+        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so canonicalise
+        // the address before matching.
         let is_within = |from| networks.iter().any(|network| network.contains(&from));
         if origin.0.is_some_and(|from| is_within(from.to_canonical())) {
             Ok(())
@@ -52,7 +53,7 @@ impl Rules {
         }
     }
 
-    /// Adds the operator's headers, except those that the answer already has.
+    /// Adds the operator's headers, except those that the response already has.
     pub(super) fn add_headers(&self, response: &mut Response<Body>) {
         for (name, value) in &self.headers {
             let entry = response.headers_mut().entry(name.clone());

@@ -1,9 +1,8 @@
 //! Accepts connections and serves the API on them until it is told to stop.
 //!
-//! The server limits the number of connections, in total and per client address, the size of a
-//! request's headers and the time to send them, the size and time of a body (in `ask`), and the
-//! time that a stop may take. Only HTTP/1 is supported, because an idle HTTP/2 connection would
-//! have no time limit.
+//! The server limits the number of connections (in total and per client address), the size and read
+//! time of request headers and bodies (see `request` for bodies), and the duration of a graceful
+//! shutdown. Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -30,41 +29,41 @@ use super::node::Node;
 use crate::host::{Refused, Stream, descriptor_share};
 use crate::tls::Tls;
 
-/// The most connections, and at most a third of the file descriptors. Further ones are closed.
-/// Chosen: a blocking query holds a connection, and proxies watch thousands of services.
+/// Maximum number of connections, further capped at a third of the file descriptor limit. Excess
+/// connections are closed. The limit is high because each blocking query holds a connection, and
+/// proxies watch thousands of services.
 const CONNECTIONS_MAX: usize = 50_000;
 
-/// The longest request line with headers, in bytes. Chosen: a long key with escapes fits.
+/// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
 
-/// How long a connection may go without a complete request. It also limits idle connections, so it
-/// is longer than the 90 s after which the connection pools of Go and reqwest close one. The client
-/// should close it first; otherwise it may send its next request on a connection that the server
-/// has just closed.
+/// Timeout for receiving a request's headers, which is also the idle timeout of a connection. It
+/// exceeds the 90 s idle timeout of Go's and reqwest's connection pools, so that the client closes
+/// first. Otherwise a client could send a request on a connection that the server has just closed.
 const HEAD_WITHIN: Duration = Duration::from_secs(100);
 
-/// How long requests may continue after the stop. Chosen: writes take less, and service managers
-/// wait longer.
+/// Grace period for in-flight requests at shutdown. It is longer than a write takes, and shorter
+/// than the stop timeout of service managers.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
-/// Pause after an error of `accept`, which usually means that there are no file descriptors left.
+/// Backoff after `accept` fails, which usually means that file descriptors are exhausted.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
-/// Consul's answer to a client with too many connections.
+/// Consul's response to a client with too many connections.
 const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\n\
     Content-Type: text/plain\r\nContent-Length: 38\r\n\r\ntoo many connections from this address";
 
 /// Serves the HTTP API of an agent until `stop` is ready.
 ///
-/// After that it accepts no connections, answers blocking reads with 503 at once, and gives other
-/// requests 5 seconds to end. It returns when the last connection is closed.
+/// The server then stops accepting connections, fails blocking queries with 503 immediately, and
+/// gives other requests 5 seconds to finish. Returns when the last connection is closed.
 ///
 /// # Panics
 /// When an endpoint panics.
 ///
 /// # Cancel safety
-/// Dropping the future closes the listener and all connections at once. A `leave` in progress
-/// continues to its end.
+/// Dropping the future closes the listener and all connections immediately. A `leave` in progress
+/// still runs to completion.
 pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future<Output = ()>) {
     Api::new(node).serve(listener.into(), stop).await;
 }
@@ -205,14 +204,14 @@ impl Api {
         Some((slot, Some(seat)))
     }
 
-    /// Answers the requests of one connection.
+    /// Serves HTTP requests on an established stream.
     async fn talk(&self, stream: Stream, origin: Origin) {
         let mut builder = Builder::new();
         builder
             .timer(TokioTimer::new())
             .header_read_timeout(HEAD_WITHIN)
             .max_buf_size(HEAD_BYTES_MAX)
-            // The header names are written as Go writes them, because scripts search for them.
+            // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
             let answer = self.behind.answer(request.map(Body::new), origin);
@@ -231,13 +230,14 @@ impl Api {
         }
     }
 
-    /// Answers a request of the agent itself, without a connection.
+    /// Handles an in-process request from another part of the agent.
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
         self.behind.answer(request, Origin(None)).await
     }
 }
 
-/// A panic in a connection ends the server, and with it the agent, which must not run half broken.
+/// Propagates a connection task's panic. This stops the agent, which is safer than running on in an
+/// inconsistent state.
 fn pass_panic_on(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()
@@ -271,7 +271,7 @@ impl Clients {
     }
 }
 
-/// A counted connection. Dropping it reduces the count.
+/// Counts one connection against its client's limit until dropped.
 #[derive(Debug)]
 struct Seat {
     clients: Arc<Clients>,

@@ -1,5 +1,5 @@
-//! The JSON of an agent's services and checks. Names and order of the fields, and which are omitted
-//! if empty, are Consul's.
+//! JSON types for an agent's local services and checks. Field names, field order and the omission
+//! of empty fields match Consul.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ impl AgentServiceJson {
         }
     }
 
-    /// Adds a hash of the content, and returns it too.
+    /// Sets `ContentHash`, and also returns the hash for the response header.
     pub(super) fn hashed(mut self, service: &Service) -> (Self, String) {
         let hash = content_hash(service);
         self.content_hash.clone_from(&hash);
@@ -79,7 +79,7 @@ impl AgentServiceJson {
     }
 }
 
-/// The state of a service, with the service and its checks.
+/// A service with its checks and their aggregated status.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct ServiceHealthJson<C> {
@@ -97,7 +97,7 @@ impl<C> ServiceHealthJson<C> {
         }
     }
 
-    /// The answer for a service that does not exist.
+    /// The response for a service that does not exist.
     pub(super) const fn nothing() -> Self {
         Self {
             aggregated_status: Health::Critical.as_str(),
@@ -107,7 +107,7 @@ impl<C> ServiceHealthJson<C> {
     }
 }
 
-/// The state of a service in a word, from best to worst.
+/// The overall health of a service, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Word {
     /// The worst state of its checks.
@@ -117,7 +117,7 @@ pub(super) enum Word {
 }
 
 impl Word {
-    /// The state that results from the checks of a service and its node.
+    /// Aggregates the checks of a service and its node; the worst status wins.
     pub(super) fn of(checks: &[CheckEntry]) -> Self {
         let words = checks.iter().map(|entry| {
             let id = &entry.check.id;

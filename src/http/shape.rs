@@ -1,6 +1,6 @@
-//! The JSON of Consul's API, and the conversion of this program's types to it.
+//! JSON types for Consul's API, and the conversion of this program's types to it.
 //!
-//! The server writes it and the client reads it. Order and names of the fields are Consul's.
+//! The types are shared by the server and the client. Field names and order match Consul.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +23,11 @@ pub struct MemberJson {
     pub addr: String,
     /// The port for gossip.
     pub port: u16,
-    /// What the member announces about itself, as the tags that Consul's agents have.
+    /// The member's gossip metadata, under Consul's tag names.
     pub tags: BTreeMap<String, String>,
     /// The member's status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed.
     pub status: u8,
-    /// Oldest gossip protocol, in Consul's counting.
+    /// Oldest supported gossip protocol version, in Consul's numbering.
     pub protocol_min: u8,
     /// Newest gossip protocol.
     pub protocol_max: u8,
@@ -90,7 +90,7 @@ fn tags(says: &Announcement) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The answer of `/v1/agent/self`.
+/// The response of `/v1/agent/self`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SelfJson {
@@ -102,7 +102,7 @@ pub struct SelfJson {
     pub coord: Option<Value>,
     /// This agent as a member.
     pub member: MemberJson,
-    /// Groups of values by name.
+    /// Statistics by section and name, as `quorate info` prints them.
     pub stats: Stats,
     /// The configured metadata of the node.
     pub meta: BTreeMap<String, String>,
@@ -127,7 +127,7 @@ pub struct SelfConfigJson {
     pub server: bool,
     /// The version of Consul's API that is implemented. Nomad and other programs check it.
     pub version: String,
-    /// Always empty, so that the same source code always gives the same program.
+    /// Always empty, to keep builds reproducible.
     pub build_date: String,
 }
 
@@ -155,8 +155,8 @@ impl SelfJson {
     }
 }
 
-/// Adds the version of this program, and the address to join at. Consul's clients find that address
-/// under this name.
+/// Adds Quorate's version and the advertised gossip address to `DebugConfig`. Consul clients read
+/// `SerfAdvertiseAddrLAN` to find the address to join.
 fn with_gossip_address(mut settings: Value, says: &Announcement) -> Value {
     if let Value::Object(settings) = &mut settings {
         settings.insert("QuorateVersion".to_owned(), says.build.clone().into());
@@ -167,7 +167,7 @@ fn with_gossip_address(mut settings: Value, says: &Announcement) -> Value {
     settings
 }
 
-/// The answer of `/v1/agent/version`.
+/// The response of `/v1/agent/version`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionJson {
     /// The revision of the source code. Always empty.
@@ -179,7 +179,7 @@ pub struct VersionJson {
     /// Version of the program.
     #[serde(rename = "HumanVersion")]
     pub human_version: String,
-    /// The kind of certified cryptography; empty for none.
+    /// The FIPS 140 mode of the build; empty if there is none.
     #[serde(rename = "FIPS")]
     pub fips: String,
 }
@@ -197,7 +197,7 @@ pub struct NodeJson {
     pub address: String,
     /// The datacenter.
     pub datacenter: String,
-    /// The same address for each kind of network.
+    /// The node's address, repeated under the `lan` and `wan` tags.
     pub tagged_addresses: BTreeMap<String, String>,
     /// The configured metadata and the program's version.
     pub meta: BTreeMap<String, String>,
@@ -234,7 +234,7 @@ impl From<NodeEntry> for NodeJson {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct KvJson {
-    /// How often the key was locked.
+    /// How many times the key's lock has been acquired.
     pub lock_index: u64,
     /// The key.
     pub key: String,

@@ -1,4 +1,4 @@
-//! Compresses answers with gzip for clients that accept it, such as every client in Go.
+//! Compresses responses with gzip for clients that accept it, as Go clients do by default.
 
 use std::io::Write as _;
 
@@ -9,12 +9,12 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-/// The shortest answer that is compressed, in bytes, as in Consul: a shorter one fits into one
-/// packet anyway.
+/// Minimum body size to compress, in bytes, as in Consul. A smaller body fits into one packet
+/// anyway.
 const BYTES_MIN: u64 = 1_400;
 
-/// Answers longer than this are compressed on a separate thread. Compressing this many bytes takes
-/// an estimated millisecond.
+/// Larger bodies are compressed on the blocking thread pool. Compressing this many bytes takes an
+/// estimated millisecond.
 const BYTES_AT_ONCE: usize = 64 << 10;
 
 /// Whether a client accepts gzip.
@@ -28,14 +28,14 @@ pub(super) fn is_taken(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Compresses an answer if that is worthwhile.
+/// Compresses a response, unless it is small, streamed or already encoded.
 pub(super) async fn squeeze(response: Response<Body>) -> Response<Body> {
     let is_long = response.body().size_hint().exact() >= Some(BYTES_MIN);
     if !is_long || response.headers().contains_key(CONTENT_ENCODING) {
         return response;
     }
     let (mut parts, body) = response.into_parts();
-    // This does not wait: the whole answer is already in memory.
+    // This does not wait: the whole response is already in memory.
     let Ok(whole) = to_bytes(body, usize::MAX).await else {
         return Response::from_parts(parts, Body::empty());
     };
@@ -55,7 +55,7 @@ pub(super) async fn squeeze(response: Response<Body>) -> Response<Body> {
     Response::from_parts(parts, Body::from(packed))
 }
 
-/// The fastest compression level, because the client is mostly on the same machine or nearby.
+/// Compresses at the fastest level, because the client is usually on the same host or network.
 fn pack(whole: &[u8]) -> Option<Bytes> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(whole.len() / 4), Compression::fast());
     encoder.write_all(whole).ok()?;

@@ -1,4 +1,4 @@
-//! The JSON of `/v1/agent/why` and `/v1/operator/why`, which Consul does not have.
+//! JSON types for `/v1/agent/why` and `/v1/operator/why`, which Consul does not have.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::telemetry::rfc3339;
 use crate::why::{Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source};
 
-/// Why the agent does not serve, or that it does.
+/// Whether the agent is ready to serve, and if not, why.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct WhyJson {
@@ -21,9 +21,9 @@ pub struct WhyJson {
     pub advice: String,
     /// The names, addresses or sources that are missing or cause the problem.
     pub missing: Vec<String>,
-    /// Since when the code has applied (RFC 3339, UTC).
+    /// When the reason code last changed (RFC 3339, UTC).
     pub since: String,
-    /// For how many seconds the code has applied.
+    /// Seconds since the reason code last changed.
     pub since_seconds: f64,
     /// Whether the agent's main loop runs.
     pub live: bool,
@@ -35,8 +35,8 @@ pub struct WhyJson {
     pub sources: Vec<SourceJson>,
 }
 
-/// The whole answer of `/v1/agent/why`: the fields of [`WhyJson`] and the [`Details`]. It is a type
-/// of its own because a new field in a public struct would break programs that build it.
+/// The full response of `/v1/agent/why`: the fields of [`WhyJson`] plus the [`Details`]. This is a
+/// separate type because adding fields to the public [`WhyJson`] would be a breaking change.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct DetailedWhyJson {
@@ -56,13 +56,13 @@ pub(crate) struct DetailedWhyJson {
     founding: Option<FoundingJson>,
 }
 
-/// A join source with what it listed.
+/// A join source's status and the addresses that it returned.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct DetailedSourceJson {
     #[serde(flatten)]
     status: SourceJson,
-    /// Its last successful answer; null if there was none.
+    /// The source's last successful lookup; null if there was none.
     #[serde(default)]
     found: Option<FoundJson>,
 }
@@ -75,7 +75,7 @@ pub struct FoundingJson {
     pub expect: Option<u32>,
     /// Names of the servers that are ready, including this one.
     pub here: Vec<String>,
-    /// Servers, addresses and sources that have to answer before the bootstrap can continue.
+    /// Servers, addresses and join sources that must respond before the bootstrap can continue.
     pub silent: Vec<String>,
     /// The server that proposes the cluster, or will do so; null if there is none.
     pub proposer: Option<String>,
@@ -83,23 +83,23 @@ pub struct FoundingJson {
     pub cluster: Option<String>,
 }
 
-/// A join source.
+/// The status of a join source: a configured address, DNS name or discovery provider.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SourceJson {
-    /// The configured text, with secrets masked.
+    /// The source as configured, with secrets masked.
     pub source: String,
     /// `resolving`, `joining`, `waiting`, `resting` or `ended`.
     pub doing: String,
-    /// The number of attempts in this round; 0 while it rests.
+    /// The number of attempts in the current round; 0 while the source is idle (`resting`).
     pub attempt: u32,
     /// For how many seconds the current attempt has lasted; null if there is none.
     pub busy_seconds: Option<f64>,
-    /// Why its last attempt failed; empty if it did not.
+    /// The reason code of the last attempt if it failed; otherwise empty.
     pub code: String,
     /// The complete error of the last failed attempt.
     pub error: String,
-    /// Addresses that answered and refused the join.
+    /// Addresses that responded and refused the join.
     pub refused: Vec<RefusedJson>,
     /// Seconds since its last failed attempt; null if none failed.
     pub failed_seconds_ago: Option<f64>,
@@ -107,7 +107,7 @@ pub struct SourceJson {
     pub next_attempt_seconds: Option<f64>,
 }
 
-/// The last successful answer of a source, in the format of `quorate discover -json`.
+/// The last successful lookup of a join source, in the format of `quorate discover -json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundJson {
@@ -119,15 +119,15 @@ pub struct FoundJson {
     pub gaps: Vec<GapJson>,
     /// The addresses, at most 50.
     pub addresses: Vec<String>,
-    /// Seconds since this answer.
+    /// Seconds since the lookup.
     pub seconds_ago: f64,
 }
 
-/// A part of a source that could not be read.
+/// A part of a join source, such as one cloud region, whose lookup failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GapJson {
-    /// The part.
+    /// The name of the part that failed.
     pub part: String,
     /// The kind of error.
     pub kind: String,
@@ -135,7 +135,7 @@ pub struct GapJson {
     pub error: String,
 }
 
-/// An address that answered and refused.
+/// A peer that was reachable but rejected the join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RefusedJson {
@@ -147,7 +147,7 @@ pub struct RefusedJson {
     pub error: String,
 }
 
-/// What one server reports about itself, in the answer of `/v1/operator/why`.
+/// What one server reports about itself, in the response of `/v1/operator/why`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ServerWhyJson {
@@ -158,13 +158,13 @@ pub struct ServerWhyJson {
     pub id: String,
     /// The address of its server port.
     pub address: String,
-    /// The reason code; empty if the server did not answer.
+    /// The reason code; empty if the server did not respond.
     pub code: String,
-    /// The reason on one line, with names and numbers; empty if the server did not answer.
+    /// The reason on one line, with names and numbers; empty if the server did not respond.
     pub line: String,
     /// The names, addresses or sources that are missing or cause the problem.
     pub missing: Vec<String>,
-    /// Why the server did not answer; empty if it did.
+    /// Why the server did not respond; empty if it did.
     pub error: String,
 }
 
@@ -192,7 +192,8 @@ impl DetailedWhyJson {
         }
     }
 
-    /// A hash that stays the same while only ages change, so that a client can wait for news.
+    /// Hashes the report without its elapsed times and countdowns, so that a client blocking on
+    /// `?hash` wakes only for a real change.
     pub(super) fn content_hash(&self) -> String {
         let mut ageless = self.clone();
         ageless.since_seconds = 0.0;

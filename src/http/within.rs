@@ -1,4 +1,4 @@
-//! Queries from other parts of the agent to its API, without a connection.
+//! In-process requests to the HTTP API from other parts of the agent.
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
@@ -9,11 +9,11 @@ use super::server::Api;
 use crate::definition::Question;
 
 impl Api {
-    /// Sends a query. If `index` isn't 0, waits for a newer answer. Returns the new index and the
-    /// answer, which is null if there is none.
+    /// Performs a GET request. If `index` is not 0, this is a blocking query that waits for a newer
+    /// result. Returns the new index and the JSON body, which is null if nothing was found.
     ///
     /// # Errors
-    /// The text of the refusal.
+    /// Returns the body of the error response.
     pub async fn ask(&self, question: &Question, index: u64) -> Result<(u64, Value), String> {
         let params = question.params.iter();
         let mut params: Vec<String> = params

@@ -6,7 +6,7 @@
 //! logging.
 //!
 //! An [`Engine`] is therefore a plain value that can be cloned, compared and hashed, which lets a
-//! model checker visit every state (`tests/model/join.rs`).
+//! model checker visit every state (`tests/model/join`).
 //!
 //! ```text
 //!        Started            joined, leader known, every source heard

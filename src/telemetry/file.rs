@@ -1,7 +1,7 @@
 //! A log file that is rotated when it is too old or too large.
 //!
-//! Names are Consul's: the current file keeps its name, and an old one gets the time of its end
-//! in nanoseconds since 1970, as `consul-1700000000000000000.log`.
+//! Files are named as in Consul: the active file has the configured name, and a rotated file gets
+//! the rotation time in Unix nanoseconds, for example `consul-1700000000000000000.log`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -34,7 +34,7 @@ impl Default for Rotation {
     }
 }
 
-/// The file that is written to.
+/// The active log file and its rotation state.
 #[derive(Debug)]
 pub(super) struct LogFile {
     path: PathBuf,
@@ -45,7 +45,7 @@ pub(super) struct LogFile {
 }
 
 impl LogFile {
-    /// Opens or creates a log file. Its folder must exist.
+    /// Opens or creates a log file. The parent directory must exist.
     pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
         let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir();
         let path = if is_folder {

@@ -86,7 +86,7 @@ where
     }
 }
 
-/// What an event or a span carries.
+/// The message and fields recorded from an event or span.
 #[derive(Debug, Default)]
 struct Gathered {
     message: String,

@@ -1,11 +1,11 @@
-//! The levels of the log, by Consul's names.
+//! Log levels, named as in Consul.
 
 use std::fmt;
 use std::str::FromStr;
 
 use tracing_subscriber::filter::LevelFilter;
 
-/// How much is logged: this level and those above it. A higher level logs less.
+/// The minimum severity to log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Level {
     /// One line per packet.
@@ -21,11 +21,11 @@ pub enum Level {
     Error,
 }
 
-/// A word that names no level.
+/// The error for an unknown log level name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a log level; use trace, debug, info, warn or error")]
 pub struct LevelError {
-    /// The word as given.
+    /// The rejected input.
     pub text: String,
 }
 
@@ -73,7 +73,7 @@ impl fmt::Display for Level {
 impl FromStr for Level {
     type Err = LevelError;
 
-    /// Takes the names in either case, and Consul's old `err`.
+    /// Parses a level name, ignoring case. Also accepts Consul's legacy `err`.
     fn from_str(text: &str) -> Result<Self, LevelError> {
         match text.to_ascii_lowercase().as_str() {
             "trace" => Ok(Self::Trace),

@@ -1,4 +1,4 @@
-//! The form of one line, as text and as JSON.
+//! Formats a log line as text or JSON.
 //!
 //! The format is Consul's (Go's `hclog`), except that line breaks in values are escaped. So one
 //! line is always one event, and a crafted name or error cannot forge log lines.
@@ -12,10 +12,10 @@ use serde_json::{Map, Value};
 use super::Level;
 use super::time::{Precision, write_time};
 
-/// How lines are written.
+/// The log output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Format {
-    /// Consul's text. The default.
+    /// Consul's text format. The default.
     #[default]
     Text,
     /// One JSON object per line, with Consul's keys (`-log-json`).
@@ -41,7 +41,7 @@ pub(super) struct Line<'a> {
 }
 
 impl Line<'_> {
-    /// The line with its line break.
+    /// Formats the line, including the trailing newline.
     pub(super) fn render(self, format: Format) -> String {
         let mut out = String::with_capacity(160);
         let written = match format {
@@ -125,7 +125,7 @@ fn needs_quotes(text: &str) -> bool {
         .any(|c| c.is_whitespace() || c.is_control() || c == '"')
 }
 
-/// Writes text with control characters in Rust's escapes; the common ones match Go's.
+/// Writes a string, escaping control characters as Rust does. The common escapes match Go's.
 fn write_escaped(out: &mut String, text: &str) -> fmt::Result {
     for c in text.chars() {
         if c.is_control() {

@@ -1,31 +1,30 @@
-//! The log: lines in Consul's form, as text or JSON, on standard output, and in a file and in syslog
-//! if they are asked for.
+//! Logging in Consul's text or JSON format, to standard output and optionally to a file and syslog.
 //!
 //! Other modules log through `tracing`. This module only formats, filters and writes their events.
 //!
-//! A line's message is constant; what varies is a field. Use these field names:
+//! Keep log messages constant and put variable data in fields. Use these field names:
 //!
-//! | field | what |
+//! | field | meaning |
 //! |---|---|
 //! | `node` | name of a node |
 //! | `member` | name of a node as gossip sees it |
 //! | `addr` | address with port |
 //! | `cluster` | a cluster id |
 //! | `key`, `accepted` | fingerprints of the primary gossip key and of the decrypt-only keys |
-//! | `source` | index of a source of addresses, from 0 |
+//! | `source` | index of a join source, from 0 |
 //! | `provider` | name of a provider |
-//! | `attempt` | number of a try, from 1 |
-//! | `count` | how many, of what the message names |
+//! | `attempt` | attempt number, from 1 |
+//! | `count` | number of items that the message refers to |
 //! | `expect` | the expected number of servers |
 //! | `leader` | name of the leader |
 //! | `term` | raft term |
 //! | `index` | raft log index |
 //! | `reason` | a stable reason code, such as `waiting-for-servers` |
 //! | `detail` | the reason in one line, with names |
-//! | `wait_ms`, `elapsed_ms` | a wait that begins, a time that has passed |
-//! | `error` | an error by its `Display` |
+//! | `wait_ms`, `elapsed_ms` | an upcoming delay; elapsed time |
+//! | `error` | an error, formatted with `Display` |
 //!
-//! Where Consul's wording is kept, so are its fields.
+//! Messages that reuse Consul's wording also use Consul's field names.
 
 mod file;
 mod layer;
@@ -67,18 +66,18 @@ pub struct LogError {
 pub struct Dial(reload::Handle<Targets, Registry>);
 
 impl Dial {
-    /// Logs from this level on.
+    /// Sets the minimum level to log.
     pub fn set(&self, level: Level) {
         // This fails only if the subscriber has been dropped.
         drop(self.0.reload(shown(level)));
     }
 }
 
-/// Sends the log of this process to standard output from here on. The output is never coloured.
+/// Installs the global subscriber, which logs to standard output without colours.
 ///
 /// # Errors
 ///
-/// [`LogError`] if there is a log already.
+/// [`LogError`] if a global subscriber is already installed.
 pub fn init(level: Level, format: Format) -> Result<Dial, LogError> {
     init_to(level, format, Outputs::default())
 }
@@ -87,7 +86,7 @@ pub fn init(level: Level, format: Format) -> Result<Dial, LogError> {
 ///
 /// # Errors
 ///
-/// [`LogError`] if there is a log already.
+/// [`LogError`] if a global subscriber is already installed.
 pub fn init_to(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogError> {
     let (subscriber, dial) = dialled(level, format, outputs);
     let subscriber = subscriber.with(monitor::layer());

@@ -1,7 +1,7 @@
-//! Copies of the log for readers of `/v1/agent/monitor`, each with its own level and format.
+//! Streams the log to readers of `/v1/agent/monitor`, each with its own level and format.
 //!
-//! A slow reader loses lines and is told so; it never delays the agent. While nobody reads, lines
-//! below the log's own level cost nothing.
+//! A slow reader never blocks the agent: its lines are dropped and it receives a warning. Without
+//! readers, events below the configured log level stay disabled and cost nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -18,15 +18,16 @@ use super::layer::line_of;
 use super::line::Line;
 use super::{Format, Level, shown};
 
-/// Lines that may wait for one reader, as in Consul.
+/// Maximum number of lines buffered per reader, as in Consul.
 const QUEUE: usize = 512;
 
-/// The most readers. Chosen: every line is formatted once for each of them.
+/// Maximum number of readers. It is low because every line is formatted once per reader.
 const READERS_MAX: usize = 32;
 
 /// The readers of the log. They are global, because the process has only one log.
 static READERS: Mutex<Vec<Reader>> = Mutex::new(Vec::new());
-/// Sets which events reach the readers. It is locked before `READERS`, and never while logging.
+/// Updates the filter for events sent to readers. Lock it before `READERS`, and never while
+/// logging.
 static FILTER: OnceLock<Mutex<SetFilter>> = OnceLock::new();
 
 type SetFilter = Box<dyn Fn(Targets) + Send>;
@@ -38,7 +39,7 @@ struct Reader {
     dropped: Arc<AtomicUsize>,
 }
 
-/// Why the log cannot be followed.
+/// Why a monitor cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MonitorError {
     #[error("the program that embeds this agent has its own log")]
@@ -47,7 +48,7 @@ pub(crate) enum MonitorError {
     TooMany,
 }
 
-/// The lines of the log from now on.
+/// A subscription to new log lines.
 #[derive(Debug)]
 pub(crate) struct Monitor {
     format: Format,
@@ -56,7 +57,7 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    /// Starts to follow the log.
+    /// Subscribes to the log.
     pub(crate) fn open(level: Level, format: Format) -> Result<Self, MonitorError> {
         FILTER.get().ok_or(MonitorError::Embedded)?;
         let (sender, lines) = mpsc::channel(QUEUE);
@@ -122,7 +123,7 @@ where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let (filter, handle) = reload::Layer::<Targets, S>::new(Targets::new());
-    // Reloading fails only once there is no log any more.
+    // Reloading fails only if the subscriber has been dropped.
     FILTER.get_or_init(|| Mutex::new(Box::new(move |targets| drop(handle.reload(targets)))));
     Copies.with_filter(filter)
 }

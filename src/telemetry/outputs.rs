@@ -1,4 +1,4 @@
-//! Where lines go: standard output, and a file and syslog if they are asked for.
+//! Log destinations: standard output, and optionally a file and syslog.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::Level;
 use super::file::{LogFile, Rotation};
 use super::syslog::{Facility, Syslog};
 
-/// Where lines go besides standard output.
+/// Log destinations in addition to standard output.
 #[derive(Debug, Default)]
 pub struct Outputs {
     file: Option<Mutex<LogFile>>,

@@ -1,4 +1,4 @@
-//! Counts events and measures durations, for the metrics. The values belong to the process.
+//! Process-wide counters and timers for the metrics endpoints.
 //!
 //! A series has totals since the start, and statistics for intervals of ten seconds, as in Consul.
 //! Recording allocates nothing and needs no task.
@@ -6,11 +6,10 @@
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The length of an interval.
+/// The length of an aggregation interval.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
-/// How many of the latest values the quantiles are computed from. Chosen: enough for a 99th
-/// percentile, in 2 KiB.
+/// Number of recent samples kept for quantiles: enough for a 99th percentile, and only 2 KiB.
 const LATEST: usize = 256;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -58,7 +57,7 @@ pub(crate) struct Series {
     values: Mutex<Values>,
 }
 
-/// Statistics of some values.
+/// Aggregate statistics of the samples in one interval.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Summary {
     pub(crate) count: u32,
@@ -135,7 +134,7 @@ impl Values {
     };
 
     fn advance(&mut self, interval: u64) {
-        // After two steps both summaries are empty.
+        // Shift once per elapsed interval. Two shifts empty both summaries, so more are not needed.
         for _ in (self.interval..interval).take(2) {
             self.previous = std::mem::replace(&mut self.current, Summary::EMPTY);
         }
@@ -165,7 +164,8 @@ impl Values {
         (summary.count > 0).then_some(summary)
     }
 
-    /// A percentile of the latest values in this and the previous interval; NaN without any.
+    /// A percentile of the most recent samples in the current and previous intervals; NaN if there
+    /// are none.
     pub(crate) fn percentile(&self, percent: usize) -> f64 {
         let recent = self.current.count.saturating_add(self.previous.count);
         let (newer, older) = self.latest.split_at(self.total_count % LATEST);

@@ -1,7 +1,7 @@
-//! Lines for syslog, in the form of RFC 3164, over the socket of the machine.
+//! Sends log lines to the local syslog socket in RFC 3164 format.
 //!
-//! The time is left out, as the daemon knows it. Sending never blocks, and a missing daemon is not
-//! reported, because the log also goes to standard output.
+//! The timestamp is omitted, because the daemon adds one. Sending never blocks, and a missing
+//! daemon is not reported, because the log also goes to standard output.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -59,7 +59,7 @@ impl Facility {
         self.name
     }
 
-    /// The facility of a name, in either case.
+    /// Looks up a facility by name, ignoring case.
     pub fn from_word(word: &str) -> Option<Self> {
         let mut known = FACILITIES.iter();
         let (name, number) = known.find(|(name, _)| name.eq_ignore_ascii_case(word))?;

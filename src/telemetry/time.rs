@@ -45,7 +45,7 @@ fn write_seconds(out: &mut impl Write, since: Duration) -> fmt::Result {
 pub fn rfc3339(since_ms: u64) -> String {
     let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(since_ms));
     let mut out = String::new();
-    // Writing to a text cannot fail.
+    // Writing to a `String` cannot fail.
     let _infallible = write_time(
         &mut out,
         time.unwrap_or(SystemTime::UNIX_EPOCH),

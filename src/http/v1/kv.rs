@@ -14,7 +14,7 @@ use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, LockedEntry, Query};
 use crate::types::SessionId;
 
-/// Serves the three methods of a key.
+/// Handles GET, PUT and DELETE of a key.
 pub(in crate::http) fn serve(
     behind: Behind,
     ask: Ask,
@@ -38,12 +38,12 @@ async fn get(behind: &Behind, ask: &Ask) -> Result<Reply, Refusal> {
     answer(found, consistency, &ask.params, is_root)
 }
 
-/// The query of a GET request: names with `?keys`, all keys below the path with `?recurse`,
-/// otherwise one key.
+/// Builds the query for a GET request: key names with `?keys`, all entries under the prefix with
+/// `?recurse`, otherwise one key.
 fn question(ask: &Ask) -> Result<Query, Refusal> {
     let key = ask.rest.clone();
     if ask.params.has("keys") {
-        // An old version of Consul used this spelling, and Consul still accepts it.
+        // Consul still accepts the misspelling `seperator` from its early versions.
         let separator = ask.params.value("separator");
         let separator = separator.or_else(|| ask.params.value("seperator"));
         let separator = separator.filter(|text| !text.is_empty());
@@ -58,8 +58,8 @@ fn question(ask: &Ask) -> Result<Query, Refusal> {
     Ok(Query::Key { key: named(key)? })
 }
 
-/// The answer in Consul's format. If nothing is found, it is 404 with an empty body, except for the
-/// names below the root, which are an empty list.
+/// Builds the response to a GET request. An empty result is a 404 without a body, except that
+/// `?keys` on the root returns an empty list, as in Consul.
 fn answer(
     mut found: Found,
     consistency: Consistency,
@@ -114,7 +114,7 @@ async fn put(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
 /// The session that acquires or releases the lock, and whether it releases it.
 type Lock = (SessionId, bool);
 
-/// The lock in a request, which may have only one condition.
+/// Parses `?acquire` or `?release`. These two and `?cas` are mutually exclusive.
 fn lock(params: &Params) -> Result<Option<Lock>, Refusal> {
     let conditions = ["cas", "acquire", "release"];
     if conditions.iter().filter(|name| params.has(name)).count() > 1 {
@@ -151,7 +151,8 @@ async fn delete(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
     write(behind, command, &ask.params).await
 }
 
-/// Writes the command. The answer is `true` if its condition was met, otherwise `false`.
+/// Applies the command. Responds with `false` if its CAS or lock condition failed, otherwise
+/// `true`.
 async fn write(behind: Behind, command: Command, params: &Params) -> Result<Reply, Refusal> {
     match behind.node.apply(command).await? {
         Applied::Refused(text) => Err(Refusal::failed(text)),
