@@ -1,7 +1,7 @@
 //! The ledger: a server's durable record of its proposals, promises and cluster.
 //!
 //! Defines the state transitions of [rules 6 to 9](crate::docs::one_cluster) without validating
-//! them. The callers (`decide`, `answer`, `tally` and `door`) decide whether a transition is
+//! them. The callers (`decide`, `answer`, `tally` and `admission`) decide whether a transition is
 //! allowed. Each transition returns a new ledger, which takes effect only once it is on disk.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -44,8 +44,8 @@
 //!             tally          tally            decide (raft committed)
 //!   Blank ------> Preparing ------> Founding ------------------------> Member
 //!    | ^  answer                    ^   |  ^                             ^
-//!    | +------> Promised -----------+   |  | door: raft message for P    |
-//!    |            | |  door: raft message for P, which has committed     |
+//!    | +------> Promised -----------+   |  | admission: raft for P       |
+//!    |            | |  admission: raft for P, which has committed        |
 //!    |            | +----------------------------------------------------+
 //!    |  over,     |                     | over, abandoned
 //!    +<-----------+            Wiping <-+
@@ -99,10 +99,10 @@
 //! 5. Set [`View::is_overdue`] only after more than a proposal's time limit. From then on, ask the
 //!    members again about once a second, by clearing [`View::fates`].
 
+mod admission;
 mod answer;
 mod bound;
 mod decide;
-mod door;
 mod ledger;
 mod message;
 mod proposal;
@@ -114,9 +114,9 @@ mod tests;
 mod view;
 mod waiting;
 
+pub use admission::{Admission, Shut, Speech, admit};
 pub use answer::{Step, answer};
 pub use decide::{Change, Decision, Draft, Question, decide};
-pub use door::{Admission, Shut, Speech, admit};
 pub use ledger::{Ledger, Seat};
 pub use message::{Answer, Fate, Message, No, Says, Standing};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};

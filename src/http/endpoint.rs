@@ -18,15 +18,15 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::ask::{Ask, Params, decode_path, is_printable};
 use super::cache::Cache;
-use super::door::Origin;
+use super::compression;
+use super::csrf::refuse_foreign;
 use super::endpoints::{ENDPOINTS, Endpoint};
-use super::foreign::refuse_foreign;
+use super::listener::Origin;
 use super::node::{Consistency, Found, Node, Read};
 use super::reply::{Refusal, Reply};
+use super::request::{Ask, Params, decode_path, is_printable};
 use super::rules::Rules;
-use super::squeeze;
 use super::ui::Page;
 use crate::services::Services;
 use crate::types::Announcement;
@@ -90,7 +90,7 @@ impl Behind {
         request: Request,
         origin: Origin,
     ) -> impl Future<Output = Response<Body>> {
-        let accepts_gzip = squeeze::is_taken(request.headers());
+        let accepts_gzip = compression::is_taken(request.headers());
         let answering = if let Some(endpoint) = endpoint_of(request.uri().path()) {
             serve(endpoint, self, request, origin)
         } else {
@@ -102,7 +102,7 @@ impl Behind {
             self.rules.add_headers(&mut answer);
             let answer = with_common_headers(answer);
             if accepts_gzip {
-                Box::pin(squeeze::squeeze(answer)).await
+                Box::pin(compression::squeeze(answer)).await
             } else {
                 answer
             }

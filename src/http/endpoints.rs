@@ -3,9 +3,9 @@
 use axum::http::Method;
 use futures_util::future::BoxFuture;
 
-use super::ask::Ask;
 use super::endpoint::Behind;
 use super::reply::{Refusal, Reply};
+use super::request::Ask;
 use super::v1::{
     agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
     operator, profile, session, snapshot, status, telemetry, txn, usage, why,

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::ask::Ask;
 use super::endpoint::Behind;
 use super::filter::{Filter, FilterError};
 use super::node::{Consistency, Found, Read};
 use super::reply::{Refusal, Reply};
+use super::request::Ask;
 use crate::state::{Answer, Query};
 use crate::types::Coordinate;
 

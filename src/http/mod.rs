@@ -5,44 +5,43 @@
 //! share the JSON types.
 
 mod archive;
-mod ask;
 mod autopilot_shape;
 mod cache;
 mod catalog_body;
 mod catalog_shape;
 mod client;
+mod compression;
 mod content_hash;
-mod door;
+mod csrf;
 mod endpoint;
 mod endpoints;
 #[cfg(test)]
 pub(crate) mod fake;
 mod filter;
-mod foreign;
+mod in_process;
+mod listener;
 mod listing;
 mod metrics;
 mod node;
 mod operator_shape;
 mod reply;
+mod request;
 mod rules;
 mod server;
 mod services_shape;
 mod shape;
-mod squeeze;
 #[cfg(test)]
 mod tests;
 mod ui;
 mod v1;
 mod why_shape;
-mod within;
 
 pub(crate) use archive::{ARCHIVE_BYTES_MAX, Archive};
-pub use ask::VALUE_BYTES_MAX;
 pub use autopilot_shape::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
-pub use door::Door;
+pub use listener::Door;
 pub(crate) use metrics::Metrics;
 pub(crate) use node::OWN_ADDRESS;
 pub use node::{
@@ -50,6 +49,7 @@ pub use node::{
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
 pub use operator_shape::AbandonedJson;
+pub use request::VALUE_BYTES_MAX;
 pub use server::{Api, serve};
 pub use shape::{
     KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
-use super::ask::{Bound, Params};
 use super::node::{Consistency, Found, NodeError};
+use super::request::{Bound, Params};
 use crate::definition::DefinitionError;
 use crate::services::ServicesError;
 use crate::types::LooseError;

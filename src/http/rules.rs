@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Method, Response};
 
-use super::door::Origin;
+use super::listener::Origin;
 use super::reply::Refusal;
 use crate::config::HttpConfig;
 

@@ -23,8 +23,8 @@ use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::door::{Door, Origin, Visitor};
 use super::endpoint::Behind;
+use super::listener::{Door, Origin, Visitor};
 use super::node::Node;
 use crate::host::{Refused, Stream, descriptor_share};
 use crate::tls::Tls;

@@ -1,10 +1,10 @@
 //! The tests of this module, one file per source file.
 
+mod admission;
 mod answer;
 mod bound;
 mod consent;
 mod decide;
-mod door;
 mod ledger;
 mod tally;
 mod waiting;

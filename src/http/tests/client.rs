@@ -11,9 +11,9 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::http::ask::decode_path;
 use crate::http::client::path_of;
 use crate::http::fake::serve_fake;
+use crate::http::request::decode_path;
 use crate::http::{Client, ClientError, MemberJson, NodeError, Token};
 
 /// Longer than anything here takes on a busy machine.

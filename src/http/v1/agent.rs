@@ -6,11 +6,11 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::task::JoinError;
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::node::{NodeError, OWN_ADDRESS};
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::http::shape::{MemberJson, SelfJson, VersionJson};
 use crate::types::{Member, MemberStatus};
 

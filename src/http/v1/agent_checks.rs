@@ -9,11 +9,11 @@ use futures_util::future::BoxFuture;
 
 use super::agent_services::sync;
 use crate::definition::CheckDefinition;
-use crate::http::ask::Ask;
 use crate::http::catalog_shape::CheckJson;
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::http::services_shape::{AgentServiceJson, ServiceHealthJson, Word};
 use crate::state::CheckEntry;
 use crate::types::{Health, Service};

@@ -8,10 +8,10 @@ use tracing::error;
 
 use crate::config::parse_switch;
 use crate::definition::ServiceDefinition;
-use crate::http::ask::{Ask, Params};
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::{Ask, Params};
 use crate::http::services_shape::AgentServiceJson;
 use crate::services::Services;
 use crate::state::Query;

@@ -4,10 +4,10 @@ use axum::http::{Method, StatusCode};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::ask::{Ask, Bound};
 use crate::http::autopilot_shape::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::{Ask, Bound};
 use crate::state::{Answer, Applied, Command, Query};
 
 /// Returns or changes the settings.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::ask::Ask;
 use crate::http::catalog_body::registration;
 use crate::http::catalog_shape::{
     CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson,
@@ -13,6 +12,7 @@ use crate::http::catalog_shape::{
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::state::{Answer, Applied, CatalogNode, Command, Deregistration, Instance, Query};
 
 type Served = BoxFuture<'static, Result<Reply, Refusal>>;

@@ -5,10 +5,10 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::write;
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::state::{Answer, Command, Query};
 use crate::types::{Coordinate, MemberStatus, Real};
 

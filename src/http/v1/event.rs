@@ -12,10 +12,10 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
-use crate::http::ask::{Ask, Bound};
 use crate::http::endpoint::Behind;
 use crate::http::node::Read;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::{Ask, Bound};
 use crate::state::{Answer, Command, Query, UserEvent};
 use crate::types::{EventId, Service};
 

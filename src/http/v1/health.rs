@@ -6,11 +6,11 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::catalog::{has_meta, instances};
-use crate::http::ask::Ask;
 use crate::http::catalog_shape::{CheckJson, InstanceJson};
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::state::{Answer, ChecksOf, Query};
 use crate::types::Health;
 

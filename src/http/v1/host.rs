@@ -6,9 +6,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 
 /// Memory, processors and operating system. Unknown values are null.
 pub(in crate::http) fn host(

@@ -4,11 +4,11 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 
-use crate::http::ask::Ask;
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::state::{Answer, Query, ServiceSummary};
 use crate::types::Health;
 

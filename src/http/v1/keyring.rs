@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{GossipKey, parse_switch};
 use crate::gossip::{Key, KeyChange, MemberKeys};
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 
 /// The keys of one gossip pool, in base64, with the number of members that have each.
 #[derive(Default, Serialize, Deserialize)]

@@ -6,10 +6,10 @@ use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::ask::{Ask, Bound, Params};
 use crate::http::endpoint::Behind;
 use crate::http::node::{Consistency, Found};
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::{Ask, Bound, Params};
 use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, LockedEntry, Query};
 use crate::types::SessionId;

@@ -8,9 +8,9 @@ use futures_util::future::BoxFuture;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SerialNumber};
 use serde_json::{Value, json};
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 
 /// Lists the service mesh root certificates. Clients block until a root exists, so a placeholder is
 /// generated on the first request. Its key is discarded, and nothing is signed with it.

@@ -3,11 +3,11 @@
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::node::PeerName;
 use crate::http::operator_shape::{AbandonedJson, SuccessJson};
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::http::shape::RaftConfigurationJson;
 
 /// The raft configuration, from the leader or, with `?stale`, from any server.

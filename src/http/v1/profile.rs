@@ -10,9 +10,9 @@ use std::{fs, io};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;

@@ -4,12 +4,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::catalog::write;
-use crate::http::ask::Ask;
 use crate::http::catalog_body;
 use crate::http::catalog_shape::SessionJson;
 use crate::http::endpoint::Behind;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::SessionId;
 

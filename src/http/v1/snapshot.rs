@@ -14,10 +14,10 @@ use tracing::info;
 
 use super::catalog::write;
 use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::node::Found;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::state::{Answer, Command, RestoreStep};
 
 /// Number of snapshot bytes per raft log entry during a restore. This equals the default size limit

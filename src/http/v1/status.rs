@@ -6,9 +6,9 @@
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::why::Report;
 
 /// The leader's address as a JSON string, which is empty if there is no leader.

@@ -7,10 +7,10 @@ use axum::body::Body;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::metrics::Metrics;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::telemetry::series::until_next_interval;
 use crate::telemetry::{Format, Monitor};
 

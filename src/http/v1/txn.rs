@@ -8,11 +8,11 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::http::ask::{Ask, Bound, Params, parse_json};
 use crate::http::catalog_body::{check_of, node_of, service_of};
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::{Ask, Bound, Params, parse_json};
 use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
 use crate::types::{Loose, Service};

@@ -7,9 +7,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 
-use crate::http::ask::Ask;
 use crate::http::endpoint::Behind;
 use crate::http::reply::{Refusal, Reply};
+use crate::http::request::Ask;
 use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
 /// How often a blocking request polls the report. Polling is needed because a hung main loop sends
