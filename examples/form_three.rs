@@ -30,9 +30,9 @@ type Agents = BTreeMap<String, Agent>;
 
 /// Timeout for querying an agent's leader. It is short so that a client that is still connecting to
 /// the servers does not delay the output.
-const ASK_TIMEOUT: Duration = Duration::from_millis(20);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(20);
 /// Timeout for the cluster to form; far longer than it normally takes.
-const PATIENCE: Duration = Duration::from_secs(30);
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
@@ -42,7 +42,7 @@ async fn main() -> Result<(), Failure> {
     let instance = |n| ec2::Instance::running(&format!("i-{n}"), ip(n)).tag("role", "server");
     let has_page = std::env::args().any(|word| word == "--ui");
     let cloud = ec2::StandIn::start((1..=3).map(instance).collect()).await?;
-    say(
+    log(
         None,
         &format!(
             "an EC2 API with three instances tagged role=server: {}",
@@ -55,7 +55,7 @@ async fn main() -> Result<(), Failure> {
     for n in 1..=4 {
         let (name, mut flags) = describe(n, ip, &cloud.url(), dir.path());
         flags.extend(has_page.then(|| "--ui".to_owned()));
-        say(Some(started), &format!("starting {name} at {}", ip(n)));
+        log(Some(started), &format!("starting {name} at {}", ip(n)));
         agents.insert(name, Agent::start(configure(flags)?).await?);
     }
     watch_it_form(&agents, started).await?;
@@ -70,17 +70,17 @@ async fn main() -> Result<(), Failure> {
                 cas: None,
             })
             .await?;
-        say(
+        log(
             Some(started),
             &format!("{name}: a write through it is acknowledged"),
         );
     }
-    say(
+    log(
         None,
         &format!("the EC2 API was asked {} time(s)", cloud.requests().len()),
     );
     if has_page {
-        say(
+        log(
             None,
             &format!("their page: http://{}:8500/ui/ (Ctrl-C ends them)", ip(1)),
         );
@@ -140,7 +140,7 @@ async fn watch_it_form(agents: &Agents, started: Instant) -> Result<(), Failure>
         let mut formed = 0;
         for (name, agent) in agents {
             let members = agent.node().members().len();
-            let leader = tokio::time::timeout(ASK_TIMEOUT, agent.leader())
+            let leader = tokio::time::timeout(QUERY_TIMEOUT, agent.leader())
                 .await
                 .ok()
                 .flatten();
@@ -151,22 +151,22 @@ async fn watch_it_form(agents: &Agents, started: Instant) -> Result<(), Failure>
                 agents.len()
             );
             if shown.get(name.as_str()) != Some(&line) {
-                say(Some(started), &line);
+                log(Some(started), &line);
                 shown.insert(name, line);
             }
         }
         if formed == agents.len() {
-            say(Some(started), "formed: one cluster, known to all");
+            log(Some(started), "formed: one cluster, known to all");
             return Ok(());
         }
-        if started.elapsed() > PATIENCE {
-            return Err(format!("not formed within {PATIENCE:?}").into());
+        if started.elapsed() > FORMATION_TIMEOUT {
+            return Err(format!("not formed within {FORMATION_TIMEOUT:?}").into());
         }
     }
 }
 
 /// Prints a line, with the time since the start if it is given.
-fn say(started: Option<Instant>, line: &str) {
+fn log(started: Option<Instant>, line: &str) {
     match started {
         Some(started) => println!("{:8.3} s  {line}", started.elapsed().as_secs_f64()),
         None => println!("            {line}"),

@@ -24,7 +24,7 @@ pub fn answer(view: &View, message: &Message) -> Step {
     let (write, says) = match message {
         Message::Ask => (None, Says::Noted),
         Message::AskAbout(proposal) => {
-            let (write, fate) = fate(view, proposal);
+            let (write, fate) = proposal_status(view, proposal);
             (write, Says::Fate(fate))
         }
         Message::Prepare(proposal) => prepare(view, proposal),
@@ -76,12 +76,12 @@ fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     if view.ledger.is_over(proposal.ballot) {
         return Some(No::Over);
     }
-    seat_obstacle(view, proposal).or_else(|| own_obstacle(view, proposal))
+    state_conflict(view, proposal).or_else(|| config_conflict(view, proposal))
 }
 
 /// Returns a reason to decline based on the persisted state: this server is in a cluster, is bound
 /// to another proposal, or has already refused this proposal.
-fn seat_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
+fn state_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     match view.ledger.seat() {
         Seat::Blank => None,
         Seat::Member(cluster) => Some(No::InCluster(*cluster)),
@@ -98,7 +98,7 @@ fn seat_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
 }
 
 /// Returns a reason to decline based on this server's configuration, ids or view of its peers.
-fn own_obstacle(view: &View, proposal: &Proposal) -> Option<No> {
+fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     let own = &view.own.server;
     if let Some(cluster) = view.clusters().into_keys().next() {
         return Some(No::Heard(cluster));
@@ -137,7 +137,7 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
 
 /// Rule 9: reports what this server knows about a proposal. A proposed member that has not promised
 /// records that it never will. That ends the proposal, which needs every member's promise.
-fn fate(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
+fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     let ledger = &view.ledger;
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == proposal.cluster => (None, Fate::Committed),

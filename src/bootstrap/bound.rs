@@ -35,7 +35,7 @@ pub(super) fn decide(view: &View) -> Option<Decision> {
         is_promise,
         has_refused,
     };
-    let rules: [Rule; 6] = [committed, dead, lift, join, ask, refuse];
+    let rules: [Rule; 6] = [committed, dead, withdraw_refusal, join, ask, refuse];
     let decision = rules.iter().find_map(|rule| rule(&case));
     Some(decision.unwrap_or_else(|| case.wait()))
 }
@@ -71,7 +71,7 @@ fn dead(case: &Case<'_>) -> Option<Decision> {
 
 /// Withdraws this server's refusal once the proposal has committed or a quorum of members has
 /// admitted raft messages. From then on the refusal would only keep this server out.
-fn lift(case: &Case<'_>) -> Option<Decision> {
+fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     if !case.has_refused {
         return None;
     }

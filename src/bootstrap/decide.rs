@@ -84,7 +84,7 @@ pub fn decide(view: &View) -> Decision {
     let rules: [Rule; 13] = [
         lost,
         remember,
-        seated,
+        resume,
         bound::decide,
         join,
         not_asked,
@@ -92,7 +92,7 @@ pub fn decide(view: &View) -> Decision {
         mismatch,
         silent,
         in_progress,
-        unheard,
+        too_few_blank,
         too_few,
         stand_by,
     ];
@@ -125,7 +125,7 @@ fn remember(view: &View) -> Option<Decision> {
 
 /// Resumes what the persisted state requires: serving as a member, wiping an aborted proposal's
 /// raft state, or initialising raft as the proposer (rules 8 and 9).
-fn seated(view: &View) -> Option<Decision> {
+fn resume(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
         Seat::Wiping(proposal) => Some(Decision::Wipe(proposal.cluster)),
@@ -215,14 +215,14 @@ fn too_few(view: &View) -> Option<Decision> {
     let Expectation::Servers(expect) = view.own.expectation else {
         return None;
     };
-    let here: Vec<NodeName> = founders(view).map(|server| server.name.clone()).collect();
+    let here: Vec<NodeName> = candidates(view).map(|server| server.name.clone()).collect();
     let is_enough = usize::try_from(expect).is_ok_and(|expect| here.len() >= expect);
     (!is_enough).then_some(Decision::Wait(Waiting::Servers { here, expect }))
 }
 
 /// Rule 5: waits until more than half of all servers that may exist have reported that they are
 /// [blank](Standing::Blank). With [`Safety::Strict`](super::Safety::Strict), all of them must have.
-fn unheard(view: &View) -> Option<Decision> {
+fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
     }
@@ -251,7 +251,7 @@ fn stand_by(view: &View) -> Option<Decision> {
 }
 
 /// Drafts a proposal (rule 6, or rule 10 for `-bootstrap`). The members are the first
-/// `bootstrap_expect` candidates from `founders`, so servers with the same view choose the same
+/// `bootstrap_expect` servers from `candidates`, so servers with the same view choose the same
 /// members. Promises are requested from all [blank](Standing::Blank) servers, not only the members.
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
@@ -265,7 +265,7 @@ fn propose(view: &View) -> Decision {
             )
         }
     };
-    let mut members: Vec<Server> = founders(view).take(count).cloned().collect();
+    let mut members: Vec<Server> = candidates(view).take(count).cloned().collect();
     members.sort();
     Decision::Propose(Draft { members, ask })
 }
@@ -273,7 +273,7 @@ fn propose(view: &View) -> Decision {
 /// The candidates for initial membership, including this server: first the [blank](Standing::Blank)
 /// servers with the same `bootstrap_expect`, then, as in Consul, those without that setting. Each
 /// group is sorted by node id.
-fn founders(view: &View) -> impl Iterator<Item = &Server> {
+fn candidates(view: &View) -> impl Iterator<Item = &Server> {
     let without_setting: BTreeSet<&Server> = view
         .blank()
         .filter(|peer| !peer.expectation.is_set())

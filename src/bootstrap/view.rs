@@ -202,11 +202,11 @@ impl View {
             return 1;
         }
         let peers = self.peers.values().filter(|peer| self.counts(peer)).count();
-        let unheard = match self.own.safety {
+        let unknown = match self.own.safety {
             Safety::Open => 0,
             Safety::Strict | Safety::Majority => self.unreached.len() + self.open_sources.len(),
         };
-        length(1 + peers + unheard)
+        length(1 + peers + unknown)
     }
 
     /// Number of servers that could promise now: this server and those that report

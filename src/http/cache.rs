@@ -19,13 +19,13 @@ use crate::state::Query;
 const ENTRIES_MAX: usize = 1_000;
 
 /// An entry that has not been requested for this long may be evicted.
-const UNUSED_FOR: Duration = Duration::from_mins(10);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Timeout of the blocking query that refreshes an entry.
 const WAIT: Duration = Duration::from_mins(1);
 
 /// Delay before retrying a failed refresh.
-const REST: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The result of a cache lookup. `age` is zero as long as background refreshes succeed.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ type Latest = (Found, Option<Instant>);
 #[derive(Debug)]
 struct Entry {
     latest: watch::Receiver<Latest>,
-    asked_at: Instant,
+    last_used: Instant,
     _refreshing: AbortOnDropHandle<()>,
 }
 
@@ -67,7 +67,7 @@ impl Cache {
     ) -> Result<Cached, NodeError> {
         let name = format!("{query:?}");
         if let Some(entry) = self.lock().get_mut(&name) {
-            entry.asked_at = Instant::now();
+            entry.last_used = Instant::now();
             let (found, at) = entry.latest.borrow().clone();
             return Ok(Cached {
                 found,
@@ -75,8 +75,8 @@ impl Cache {
                 age: at.map_or(Duration::ZERO, |at| at.elapsed()),
             });
         }
-        let found = node.read(question(&query, None)).await?;
-        self.keep(name, node, query, found.clone());
+        let found = node.read(read_request(&query, None)).await?;
+        self.insert(name, node, query, found.clone());
         Ok(Cached {
             found,
             is_hit: false,
@@ -84,10 +84,10 @@ impl Cache {
         })
     }
 
-    fn keep(&self, name: String, node: &Arc<dyn Node>, query: Query, found: Found) {
+    fn insert(&self, name: String, node: &Arc<dyn Node>, query: Query, found: Found) {
         let now = Instant::now();
         let mut entries = self.lock();
-        entries.retain(|_, entry| entry.asked_at.elapsed() < UNUSED_FOR);
+        entries.retain(|_, entry| entry.last_used.elapsed() < IDLE_TIMEOUT);
         if entries.len() >= ENTRIES_MAX {
             return;
         }
@@ -95,14 +95,14 @@ impl Cache {
         let refreshing = tokio::spawn(refresh(Arc::clone(node), query, latest));
         let entry = Entry {
             latest: watch,
-            asked_at: now,
+            last_used: now,
             _refreshing: AbortOnDropHandle::new(refreshing),
         };
         entries.insert(name, entry);
     }
 }
 
-fn question(query: &Query, min_index: Option<u64>) -> Read {
+fn read_request(query: &Query, min_index: Option<u64>) -> Read {
     Read {
         query: query.clone(),
         consistency: Consistency::Default,
@@ -119,13 +119,13 @@ async fn refresh(node: Arc<dyn Node>, query: Query, latest: watch::Sender<Latest
             (found, None) => Some(found.index),
             _ => None,
         };
-        match node.read(question(&query, index)).await {
+        match node.read(read_request(&query, index)).await {
             Ok(found) => {
                 latest.send_replace((found, None));
             }
-            Err(_told_by_its_age) => {
+            Err(_reported_as_age) => {
                 latest.send_modify(|(_, since)| *since = since.or_else(|| Some(Instant::now())));
-                sleep(REST).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }

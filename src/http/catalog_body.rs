@@ -113,8 +113,8 @@ pub(super) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
         tagged_addresses: tagged_addresses(&mut body)?,
         weights: weights(&mut body)?,
         enable_tag_override: body.flag("EnableTagOverride")?,
-        proxy: kept(&mut body, "Proxy"),
-        connect: kept(&mut body, "Connect"),
+        proxy: raw_json(&mut body, "Proxy"),
+        connect: raw_json(&mut body, "Connect"),
         locality: locality(&mut body)?,
     })
 }
@@ -131,7 +131,7 @@ pub(super) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
             .parse()
             .map_err(|error| Refusal::failed(format!("Bad check status: {error}")))?,
     };
-    let definition = kept(&mut body, "Definition");
+    let definition = raw_json(&mut body, "Definition");
     let kind = body.text("Type")?;
     let check = Check {
         id: if id.is_empty() { name.clone() } else { id },
@@ -248,11 +248,11 @@ fn ttl(text: &str) -> Result<Option<Duration>, Refusal> {
     if ttl.is_zero() {
         return Ok(None);
     }
-    let (least, most) = TTL;
-    if ttl < least || ttl > most {
-        let (least, most) = (duration::format(least), duration::format(most));
+    let (min, max) = TTL;
+    if ttl < min || ttl > max {
+        let (min, max) = (duration::format(min), duration::format(max));
         return Err(Refusal::failed(format!(
-            "Invalid Session TTL '{}', must be between [{least}={most}]",
+            "Invalid Session TTL '{}', must be between [{min}={max}]",
             ttl.as_nanos()
         )));
     }
@@ -317,7 +317,7 @@ fn locality(body: &mut Loose) -> Result<Option<Locality>, Refusal> {
 
 /// Takes a field that is stored without interpretation, as a JSON string. Returns an empty string
 /// for a missing field or `{}`.
-fn kept(body: &mut Loose, name: &str) -> String {
+fn raw_json(body: &mut Loose, name: &str) -> String {
     let value = body.take(name);
     let is_empty =
         |value: &serde_json::Value| value.as_object().is_some_and(serde_json::Map::is_empty);

@@ -15,21 +15,21 @@ const BYTES_MIN: u64 = 1_400;
 
 /// Larger bodies are compressed on the blocking thread pool. Compressing this many bytes takes an
 /// estimated millisecond.
-const BYTES_AT_ONCE: usize = 64 << 10;
+const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// Whether a client accepts gzip.
-pub(super) fn is_taken(headers: &HeaderMap) -> bool {
+pub(super) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let texts = headers.get_all(ACCEPT_ENCODING).iter();
-    let mut forms = texts.flat_map(|text| text.to_str().unwrap_or_default().split(','));
-    forms.any(|form| {
-        let (name, rest) = form.split_once(';').unwrap_or((form, ""));
+    let mut encodings = texts.flat_map(|text| text.to_str().unwrap_or_default().split(','));
+    encodings.any(|encoding| {
+        let (name, rest) = encoding.split_once(';').unwrap_or((encoding, ""));
         let weight = rest.trim().strip_prefix("q=").map(str::parse::<f32>);
         name.trim().eq_ignore_ascii_case("gzip") && weight != Some(Ok(0.0))
     })
 }
 
 /// Compresses a response, unless it is small, streamed or already encoded.
-pub(super) async fn squeeze(response: Response<Body>) -> Response<Body> {
+pub(super) async fn compress(response: Response<Body>) -> Response<Body> {
     let is_long = response.body().size_hint().exact() >= Some(BYTES_MIN);
     if !is_long || response.headers().contains_key(CONTENT_ENCODING) {
         return response;
@@ -40,23 +40,23 @@ pub(super) async fn squeeze(response: Response<Body>) -> Response<Body> {
         return Response::from_parts(parts, Body::empty());
     };
     let plain = whole.clone();
-    let packed = if whole.len() > BYTES_AT_ONCE {
-        let packing = tokio::task::spawn_blocking(move || pack(&whole)).await;
-        packing.ok().flatten()
+    let compressed = if whole.len() > INLINE_BYTES_MAX {
+        let task = tokio::task::spawn_blocking(move || encode(&whole)).await;
+        task.ok().flatten()
     } else {
-        pack(&whole)
+        encode(&whole)
     };
-    let Some(packed) = packed else {
+    let Some(compressed) = compressed else {
         return Response::from_parts(parts, Body::from(plain));
     };
     parts.headers.remove(CONTENT_LENGTH);
     let gzip = HeaderValue::from_static("gzip");
     parts.headers.insert(CONTENT_ENCODING, gzip);
-    Response::from_parts(parts, Body::from(packed))
+    Response::from_parts(parts, Body::from(compressed))
 }
 
 /// Compresses at the fastest level, because the client is usually on the same host or network.
-fn pack(whole: &[u8]) -> Option<Bytes> {
+fn encode(whole: &[u8]) -> Option<Bytes> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(whole.len() / 4), Compression::fast());
     encoder.write_all(whole).ok()?;
     Some(encoder.finish().ok()?.into())

@@ -14,23 +14,23 @@ const SITE: &str = "sec-fetch-site";
 
 /// A header that the built-in web UI sets. A cross-origin page could set it only if the agent
 /// allowed that in a CORS preflight response, which it does not.
-const OWN_PAGE: &str = "x-requested-with";
+const REQUESTED_WITH: &str = "x-requested-with";
 
 /// Rejects cross-origin writes from browsers.
 ///
 /// A different port on the same host is a different origin. Behind a proxy that rewrites `Host`,
 /// the built-in web UI is recognised by its `X-Requested-With` header.
-pub(super) fn refuse_foreign(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
+pub(super) fn reject_cross_origin(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let is_own = match text(SITE) {
+    let is_same_origin = match text(SITE) {
         Some(site) => matches!(site, "same-origin" | "none"),
         None => headers.get(header::ORIGIN).is_none_or(|origin| {
             let host = headers.get(header::HOST);
-            headers.contains_key(OWN_PAGE)
-                || host.is_some_and(|host| is_at(origin.as_bytes(), host.as_bytes()))
+            headers.contains_key(REQUESTED_WITH)
+                || host.is_some_and(|host| matches_host(origin.as_bytes(), host.as_bytes()))
         }),
     };
-    if is_own || method.is_safe() {
+    if is_same_origin || method.is_safe() {
         return Ok(());
     }
     Err(Refusal::forbidden(
@@ -39,7 +39,7 @@ pub(super) fn refuse_foreign(method: &Method, headers: &HeaderMap) -> Result<(),
 }
 
 /// Whether an `Origin` header (`http://name:port`) matches a `Host` header (`name:port`).
-fn is_at(origin: &[u8], host: &[u8]) -> bool {
+fn matches_host(origin: &[u8], host: &[u8]) -> bool {
     let name = origin
         .strip_prefix(b"http://")
         .or_else(|| origin.strip_prefix(b"https://"));
@@ -54,7 +54,7 @@ mod tests {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        refuse_foreign(method, &headers.collect()).is_err()
+        reject_cross_origin(method, &headers.collect()).is_err()
     }
 
     #[test]

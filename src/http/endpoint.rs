@@ -20,12 +20,12 @@ use tracing::debug;
 
 use super::cache::Cache;
 use super::compression;
-use super::csrf::refuse_foreign;
+use super::csrf::reject_cross_origin;
 use super::endpoints::{ENDPOINTS, Endpoint};
 use super::listener::Origin;
 use super::node::{Consistency, Found, Node, Read};
 use super::reply::{Refusal, Reply};
-use super::request::{Ask, Params, decode_path, is_printable};
+use super::request::{ApiRequest, Params, decode_path, is_printable};
 use super::rules::Rules;
 use super::ui::Page;
 use crate::services::Services;
@@ -33,9 +33,9 @@ use crate::types::Announcement;
 
 /// A cheaply cloneable handle to the state that all handlers share.
 #[derive(Clone)]
-pub(super) struct Behind(Arc<Shared>);
+pub(super) struct Context(Arc<Shared>);
 
-impl Deref for Behind {
+impl Deref for Context {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
@@ -43,7 +43,7 @@ impl Deref for Behind {
     }
 }
 
-/// The contents of a [`Behind`].
+/// The contents of a [`Context`].
 pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
@@ -64,7 +64,7 @@ pub(super) struct Shared {
     stopping: CancellationToken,
 }
 
-impl Behind {
+impl Context {
     /// `stopping` is cancelled when the agent is about to stop.
     pub(super) fn new(node: Arc<dyn Node>, stopping: CancellationToken) -> Self {
         let own = node.own().says;
@@ -90,7 +90,7 @@ impl Behind {
         request: Request,
         origin: Origin,
     ) -> impl Future<Output = Response<Body>> {
-        let accepts_gzip = compression::is_taken(request.headers());
+        let accepts_gzip = compression::accepts_gzip(request.headers());
         let answering = if let Some(endpoint) = endpoint_of(request.uri().path()) {
             serve(endpoint, self, request, origin)
         } else {
@@ -102,7 +102,7 @@ impl Behind {
             self.rules.add_headers(&mut answer);
             let answer = with_common_headers(answer);
             if accepts_gzip {
-                Box::pin(compression::squeeze(answer)).await
+                Box::pin(compression::compress(answer)).await
             } else {
                 answer
             }
@@ -110,7 +110,7 @@ impl Behind {
     }
 
     /// Like [`Self::read`], but retries on the leader if a stale result is older than `max_stale`.
-    pub(super) fn read_within(
+    pub(super) fn read_with_max_stale(
         &self,
         read: Read,
         max_stale: Option<Duration>,
@@ -185,7 +185,7 @@ fn unknown(path: &str) -> Response<Body> {
 
 fn serve(
     endpoint: &Endpoint,
-    behind: &Behind,
+    context: &Context,
     request: Request,
     origin: Origin,
 ) -> BoxFuture<'static, Response<Body>> {
@@ -193,7 +193,7 @@ fn serve(
     let Some(path) = decode_path(request.uri().path()).filter(|path| is_printable(path)) else {
         return at_once(Refusal::bad("").into_response());
     };
-    if let Err(refusal) = behind.rules.check_path(&path) {
+    if let Err(refusal) = context.rules.check_path(&path) {
         return at_once(refusal.into_response());
     }
     let method = request.method().clone();
@@ -204,11 +204,11 @@ fn serve(
         let refusal = Refusal::not_allowed(format!("method {method} not allowed"));
         return at_once(with_allow(endpoint, refusal.into_response()));
     }
-    let replying = match check(endpoint, behind, &request, origin) {
+    let replying = match check(endpoint, context, &request, origin) {
         Ok(params) => {
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
-            let ask = Ask::new(request, rest.to_owned(), params, rand::random());
-            (endpoint.handler)(behind.clone(), ask)
+            let request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
+            (endpoint.handler)(context.clone(), request)
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
@@ -226,13 +226,13 @@ fn serve(
 /// parameters.
 fn check(
     endpoint: &Endpoint,
-    behind: &Behind,
+    context: &Context,
     request: &Request,
     origin: Origin,
 ) -> Result<Params, Refusal> {
-    behind.rules.check_write(request.method(), origin)?;
-    refuse_foreign(request.method(), request.headers())?;
-    let params = Params::new(request.uri()).with_defaults(&behind.rules.config, endpoint.path);
+    context.rules.check_write(request.method(), origin)?;
+    reject_cross_origin(request.method(), request.headers())?;
+    let params = Params::new(request.uri()).with_defaults(&context.rules.config, endpoint.path);
     refuse_enterprise(&params, request.headers())?;
     for parameter in endpoint.refuses {
         let asked = params.value(parameter.name);
@@ -240,9 +240,11 @@ fn check(
             return Err(Refusal::unsupported(parameter.name, parameter.why));
         }
     }
-    let datacenter = params.filled("datacenter").or_else(|| params.filled("dc"));
+    let datacenter = params
+        .non_empty("datacenter")
+        .or_else(|| params.non_empty("dc"));
     match datacenter {
-        Some(name) if endpoint.is_routed && behind.own.datacenter.as_str() != name => {
+        Some(name) if endpoint.is_routed && context.own.datacenter.as_str() != name => {
             Err(Refusal::failed("No path to datacenter"))
         }
         _ => Ok(params),
@@ -264,7 +266,7 @@ fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), Refusal
         ),
     ];
     for (name, header, why) in features {
-        if params.filled(name).is_some() {
+        if params.non_empty(name).is_some() {
             let text = format!("Invalid query parameter: {name:?} - {why}");
             return Err(Refusal::bad(text));
         }

@@ -3,9 +3,9 @@
 use axum::http::Method;
 use futures_util::future::BoxFuture;
 
-use super::endpoint::Behind;
+use super::endpoint::Context;
 use super::reply::{Refusal, Reply};
-use super::request::Ask;
+use super::request::ApiRequest;
 use super::v1::{
     agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
     operator, profile, session, snapshot, status, telemetry, txn, usage, why,
@@ -13,7 +13,7 @@ use super::v1::{
 use super::v1::{agent_checks, agent_services};
 
 /// Handles a request that passed the common checks.
-type Handler = fn(Behind, Ask) -> BoxFuture<'static, Result<Reply, Refusal>>;
+type Handler = fn(Context, ApiRequest) -> BoxFuture<'static, Result<Reply, Refusal>>;
 
 /// An entry in the routing table.
 #[derive(Debug)]

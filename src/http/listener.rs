@@ -13,18 +13,18 @@ use crate::host::Stream;
 use crate::tls::{TLS_FIRST_BYTE, Tls, linger};
 
 /// The response to a plaintext request on a TLS port. It matches Go's HTTP server.
-const PLAIN: &[u8] =
+const PLAINTEXT_REJECTION: &[u8] =
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
 
 /// A TCP or unix socket listener for the HTTP API, with optional TLS.
 #[derive(Debug)]
-pub struct Door {
-    listener: Listener,
+pub struct Listener {
+    socket: Socket,
     tls: Option<Tls>,
 }
 
 #[derive(Debug)]
-enum Listener {
+enum Socket {
     Tcp(TcpListener),
     Unix(UnixListener),
 }
@@ -35,30 +35,30 @@ pub(super) struct Origin(pub(super) Option<IpAddr>);
 
 /// An accepted connection.
 #[derive(Debug)]
-pub(super) enum Visitor {
+pub(super) enum Connection {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
 
-impl From<TcpListener> for Door {
+impl From<TcpListener> for Listener {
     fn from(listener: TcpListener) -> Self {
         Self {
-            listener: Listener::Tcp(listener),
+            socket: Socket::Tcp(listener),
             tls: None,
         }
     }
 }
 
-impl From<UnixListener> for Door {
+impl From<UnixListener> for Listener {
     fn from(listener: UnixListener) -> Self {
         Self {
-            listener: Listener::Unix(listener),
+            socket: Socket::Unix(listener),
             tls: None,
         }
     }
 }
 
-impl Door {
+impl Listener {
     /// Enables TLS. Each new connection uses the most recently loaded certificates.
     #[must_use]
     pub fn with_tls(self, tls: Tls) -> Self {
@@ -74,30 +74,30 @@ impl Door {
     }
 
     /// Accepts the next connection, and returns the client's address. Cancel safe.
-    pub(super) async fn accept(&self) -> io::Result<(Visitor, Origin)> {
-        match &self.listener {
-            Listener::Tcp(listener) => {
+    pub(super) async fn accept(&self) -> io::Result<(Connection, Origin)> {
+        match &self.socket {
+            Socket::Tcp(listener) => {
                 let (stream, from) = listener.accept().await?;
                 if let Err(error) = stream.set_nodelay(true) {
                     debug!(%error, "cannot set TCP_NODELAY on an http connection");
                 }
-                Ok((Visitor::Tcp(stream), Origin(Some(from.ip()))))
+                Ok((Connection::Tcp(stream), Origin(Some(from.ip()))))
             }
-            Listener::Unix(listener) => {
+            Socket::Unix(listener) => {
                 let (stream, _unnamed) = listener.accept().await?;
-                Ok((Visitor::Unix(stream), Origin(None)))
+                Ok((Connection::Unix(stream), Origin(None)))
             }
         }
     }
 }
 
-impl Visitor {
+impl Connection {
     /// Best-effort, non-blocking write of a short message. The socket is new, so its send buffer
     /// has room.
-    pub(super) fn tell(&self, words: &[u8]) {
+    pub(super) fn try_send(&self, message: &[u8]) {
         drop(match self {
-            Self::Tcp(stream) => stream.try_write(words),
-            Self::Unix(stream) => stream.try_write(words),
+            Self::Tcp(stream) => stream.try_write(message),
+            Self::Unix(stream) => stream.try_write(message),
         });
     }
 
@@ -109,12 +109,12 @@ impl Visitor {
     }
 
     /// Performs the TLS handshake. Returns `None` on failure or timeout.
-    pub(super) async fn seal(self, tls: &Tls, within: Duration) -> Option<Stream> {
+    pub(super) async fn handshake(self, tls: &Tls, time_limit: Duration) -> Option<Stream> {
         let mut stream = self.into_stream();
-        let sealing = async {
+        let handshake = async {
             let first = stream.read_u8().await.ok()?;
             if first != TLS_FIRST_BYTE {
-                stream.write_all(PLAIN).await.ok()?;
+                stream.write_all(PLAINTEXT_REJECTION).await.ok()?;
                 linger(&mut stream).await;
                 return None;
             }
@@ -122,6 +122,6 @@ impl Visitor {
             let accepted = accepted.inspect_err(|fault| debug!(%fault, "https connection refused"));
             accepted.ok()
         };
-        Some(timeout(within, sealing).await.ok()??.stream)
+        Some(timeout(time_limit, handshake).await.ok()??.stream)
     }
 }

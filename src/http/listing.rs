@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::endpoint::Behind;
+use super::endpoint::Context;
 use super::filter::{Filter, FilterError};
 use super::node::{Consistency, Found, Read};
 use super::reply::{Refusal, Reply};
-use super::request::Ask;
+use super::request::ApiRequest;
 use crate::state::{Answer, Query};
 use crate::types::Coordinate;
 
@@ -23,8 +23,12 @@ pub(super) struct Freshness {
 
 impl Freshness {
     /// Builds a JSON reply with this metadata in its headers.
-    pub(super) fn reply<T: Serialize>(self, ask: &Ask, body: &T) -> Result<Reply, Refusal> {
-        let reply = Reply::json(&ask.params, body)?;
+    pub(super) fn reply<T: Serialize>(
+        self,
+        request: &ApiRequest,
+        body: &T,
+    ) -> Result<Reply, Refusal> {
+        let reply = Reply::json(&request.params, body)?;
         let reply = reply.with_freshness(&self.found, self.consistency);
         Ok(match self.cached {
             Some((is_hit, age)) => reply.with_cache(is_hit, age),
@@ -35,26 +39,26 @@ impl Freshness {
 
 /// Runs a query with the request's consistency, blocking and cache parameters.
 pub(super) async fn read(
-    behind: &Behind,
-    ask: &Ask,
+    context: &Context,
+    request: &ApiRequest,
     query: Query,
 ) -> Result<(Answer, Freshness), Refusal> {
-    let read = ask.params.read(query, ask.draw)?;
+    let read = request.params.read(query, request.random)?;
     let consistency = read.consistency;
-    let is_cached = ask.params.has("cached");
+    let is_cached = request.params.has("cached");
     if is_cached && consistency == Consistency::Consistent {
         return Err(Refusal::bad(
             "Cannot specify ?cached with ?consistent, conflicting semantics.",
         ));
     }
     let (mut found, cached) =
-        if is_cached && behind.rules.config.use_cache && read.min_index.is_none() {
-            let kept = behind.cache.read(&behind.node, read.query).await?;
+        if is_cached && context.rules.config.use_cache && read.min_index.is_none() {
+            let kept = context.cache.read(&context.node, read.query).await?;
             (kept.found, Some((kept.is_hit, kept.age)))
         } else {
-            let max_stale = ask.params.max_stale()?;
+            let max_stale = request.params.max_stale()?;
             (
-                behind.read_within(read, max_stale).await?,
+                context.read_with_max_stale(read, max_stale).await?,
                 is_cached.then_some((false, Duration::ZERO)),
             )
         };
@@ -69,57 +73,57 @@ pub(super) async fn read(
 
 /// Runs a query and builds the reply. `shape` converts the result to its JSON type.
 pub(super) async fn answer<T: Serialize>(
-    behind: Behind,
-    ask: &Ask,
+    context: Context,
+    request: &ApiRequest,
     query: Query,
     shape: impl FnOnce(Answer) -> Result<T, Refusal>,
 ) -> Result<Reply, Refusal> {
-    let (answer, found) = read(&behind, ask, query).await?;
-    found.reply(ask, &shape(answer)?)
+    let (answer, found) = read(&context, request, query).await?;
+    found.reply(request, &shape(answer)?)
 }
 
 /// Runs a query and replies with a list, filtered by `?filter` and sorted by `?near`.
 pub(super) async fn list<T: Serialize>(
-    behind: Behind,
-    ask: &Ask,
+    context: Context,
+    request: &ApiRequest,
     query: Query,
     node_of: fn(&T) -> &str,
     shape: impl FnOnce(Answer) -> Result<Vec<T>, Refusal>,
 ) -> Result<Reply, Refusal> {
-    let (answer, found) = read(&behind, ask, query).await?;
-    let items = arrange(&behind, ask, shape(answer)?, node_of).await?;
-    found.reply(ask, &items)
+    let (answer, found) = read(&context, request, query).await?;
+    let items = arrange(&context, request, shape(answer)?, node_of).await?;
+    found.reply(request, &items)
 }
 
 /// Applies `?filter` and `?near` to a list.
 pub(super) async fn arrange<T: Serialize>(
-    behind: &Behind,
-    ask: &Ask,
+    context: &Context,
+    request: &ApiRequest,
     items: Vec<T>,
     node_of: fn(&T) -> &str,
 ) -> Result<Vec<T>, Refusal> {
-    let mut items = keep(behind, ask, items).await?;
-    if let Some(near) = ask.params.filled("near")
-        && behind.node.coordinate().is_some()
+    let mut items = apply_filter(context, request, items).await?;
+    if let Some(near) = request.params.non_empty("near")
+        && context.node.coordinate().is_some()
     {
-        let own = behind.own.name.clone();
+        let own = context.own.name.clone();
         let near = if near == "_agent" { own.as_str() } else { near };
-        let coordinates = coordinates(behind).await?;
+        let coordinates = coordinates(context).await?;
         sort_by_distance(&mut items, near, &coordinates, node_of);
     }
     Ok(items)
 }
 
 /// The items that match `?filter`.
-pub(super) async fn keep<T: Serialize>(
-    behind: &Behind,
-    ask: &Ask,
+pub(super) async fn apply_filter<T: Serialize>(
+    context: &Context,
+    request: &ApiRequest,
     items: Vec<T>,
 ) -> Result<Vec<T>, Refusal> {
-    let Some(text) = ask.params.filled("filter") else {
+    let Some(text) = request.params.non_empty("filter") else {
         return Ok(items);
     };
-    let _one_at_a_time = behind.filtering.lock().await;
+    let _one_at_a_time = context.filtering.lock().await;
     filtered(items, text).await
 }
 
@@ -144,14 +148,14 @@ async fn filtered<T: Serialize>(items: Vec<T>, text: &str) -> Result<Vec<T>, Ref
 }
 
 /// Reads all network coordinates. A stale read is enough, because distances are only estimates.
-pub(super) async fn coordinates(behind: &Behind) -> Result<Vec<(String, Coordinate)>, Refusal> {
+pub(super) async fn coordinates(context: &Context) -> Result<Vec<(String, Coordinate)>, Refusal> {
     let read = Read {
         query: Query::Coordinates { node: None },
         consistency: Consistency::Stale,
         min_index: None,
         wait: Duration::ZERO,
     };
-    match behind.node.read(read).await?.answer {
+    match context.node.read(read).await?.answer {
         Answer::Coordinates(coordinates) => Ok(coordinates),
         _ => Err(Refusal::mismatch()),
     }

@@ -41,7 +41,7 @@ pub use autopilot_shape::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
-pub use listener::Door;
+pub use listener::Listener;
 pub(crate) use metrics::Metrics;
 pub(crate) use node::OWN_ADDRESS;
 pub use node::{

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::node::{Consistency, Found, NodeError};
-use super::request::{Bound, Params};
+use super::request::{BodyLimit, Params};
 use crate::definition::DefinitionError;
 use crate::services::ServicesError;
 use crate::types::LooseError;
@@ -31,8 +31,8 @@ const X_CONSUL_LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-last
 const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
 
 /// Initial capacities, large enough that a small response needs no reallocation.
-const HEADERS_USUAL: usize = 12;
-const BODY_BYTES_USUAL: usize = 512;
+const HEADERS_CAPACITY: usize = 12;
+const BODY_CAPACITY: usize = 512;
 
 /// An HTTP error response. `text` is the body, and `reason` is the `X-Consul-Reason` header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -55,7 +55,7 @@ impl Refusal {
     }
 
     /// Prepends `what` to the message.
-    pub(super) fn within(self, what: &str) -> Self {
+    pub(super) fn with_prefix(self, what: &str) -> Self {
         Self {
             text: format!("{what}: {}", self.text),
             ..self
@@ -120,14 +120,14 @@ impl Refusal {
     }
 
     /// 413: the body is too large. `len` is its `Content-Length`, if known.
-    pub(super) fn too_large(len: Option<u64>, bound: Bound) -> Self {
+    pub(super) fn too_large(len: Option<u64>, limit: BodyLimit) -> Self {
         let len = len.map_or_else(String::new, |len| format!("({len} bytes)"));
         Self::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!(
                 "Request body{len} too large, max size: {} bytes. See \
                  https://developer.hashicorp.com/docs/agent/config/config-files#{}.",
-                bound.max, bound.setting
+                limit.max, limit.setting
             ),
         )
     }
@@ -238,7 +238,7 @@ impl Reply {
 
     /// 200 with JSON. With `?pretty`, it is indented by four spaces and ends with a newline.
     pub(super) fn json<T: Serialize + ?Sized>(params: &Params, value: &T) -> Result<Self, Refusal> {
-        let mut body = Vec::with_capacity(BODY_BYTES_USUAL);
+        let mut body = Vec::with_capacity(BODY_CAPACITY);
         let written = if params.has("pretty") {
             let indent = PrettyFormatter::with_indent(b"    ");
             let written = value.serialize(&mut Serializer::with_formatter(&mut body, indent));
@@ -297,9 +297,9 @@ impl Reply {
 
     /// The response to a health probe: 200 if the probe passes, otherwise 503. The body is the
     /// reason in both cases.
-    pub(super) fn probe(is_so: bool, reason: String) -> Self {
+    pub(super) fn probe(passes: bool, reason: String) -> Self {
         Self {
-            status: if is_so {
+            status: if passes {
                 StatusCode::OK
             } else {
                 StatusCode::SERVICE_UNAVAILABLE
@@ -382,7 +382,7 @@ impl Reply {
     pub(super) fn into_response(self) -> Response {
         let mut response = Response::new(self.stream.unwrap_or_else(|| self.body.into()));
         *response.status_mut() = self.status;
-        response.headers_mut().reserve(HEADERS_USUAL);
+        response.headers_mut().reserve(HEADERS_CAPACITY);
         response.headers_mut().extend(self.headers);
         response
     }

@@ -26,14 +26,14 @@ pub const VALUE_BYTES_MAX: usize = 512 * 1024;
 
 /// A blocking query waits up to `wait / JITTER_DIVISOR` longer at random, so that clients which
 /// started together do not all return at the same moment (as in Consul).
-const JITTER_SHARE: u32 = 16;
+const JITTER_DIVISOR: u32 = 16;
 
 /// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
-const VALUE_WITHIN: Duration = Duration::from_secs(30);
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The defaults for parameters that a request omits.
 #[derive(Debug, Clone, Copy)]
-struct Unsaid {
+struct Defaults {
     /// How long a blocking query waits.
     wait: Duration,
     /// Upper limit on the wait that a blocking query may request, before jitter is added.
@@ -42,7 +42,7 @@ struct Unsaid {
     max_stale: Option<Duration>,
 }
 
-impl Unsaid {
+impl Defaults {
     /// Returns the defaults for the endpoint at `path`. `discovery_max_stale` applies only to the
     /// catalog and health endpoints.
     fn new(config: &HttpConfig, path: &str) -> Self {
@@ -61,7 +61,7 @@ impl Unsaid {
 pub(super) struct Params {
     pairs: Vec<(String, String)>,
     encoded: String,
-    unsaid: Unsaid,
+    defaults: Defaults,
 }
 
 impl Params {
@@ -71,21 +71,21 @@ impl Params {
         Self {
             pairs: pairs.map(|QueryString(pairs)| pairs).unwrap_or_default(),
             encoded: uri.query().unwrap_or_default().to_owned(),
-            unsaid: Unsaid::new(&HttpConfig::default(), ""),
+            defaults: Defaults::new(&HttpConfig::default(), ""),
         }
     }
 
     /// Takes the defaults from the API's settings. `path` is the path of the endpoint.
     pub(super) fn with_defaults(mut self, config: &HttpConfig, path: &str) -> Self {
-        self.unsaid = Unsaid::new(config, path);
+        self.defaults = Defaults::new(config, path);
         self
     }
 
     /// The configured staleness limit, unless the request selects a consistency mode itself.
-    fn unsaid_stale(&self) -> Option<Duration> {
-        const WORDS: [&str; 5] = ["stale", "consistent", "leader", "cached", "max_stale"];
-        let says_it = WORDS.iter().any(|word| self.has(word));
-        self.unsaid.max_stale.filter(|_| !says_it)
+    fn default_max_stale(&self) -> Option<Duration> {
+        const MODES: [&str; 5] = ["stale", "consistent", "leader", "cached", "max_stale"];
+        let is_explicit = MODES.iter().any(|mode| self.has(mode));
+        self.defaults.max_stale.filter(|_| !is_explicit)
     }
 
     /// The first value of a parameter. A parameter without a value, such as `?stale`, yields `""`.
@@ -110,7 +110,7 @@ impl Params {
     }
 
     /// The first value of a parameter; `None` if it is empty, as in Consul.
-    pub(super) fn filled(&self, name: &str) -> Option<&str> {
+    pub(super) fn non_empty(&self, name: &str) -> Option<&str> {
         self.value(name).filter(|value| !value.is_empty())
     }
 
@@ -128,10 +128,10 @@ impl Params {
 
     /// Maximum staleness that a stale read accepts; `None` means unlimited.
     pub(super) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
-        if let Some(age) = self.unsaid_stale() {
+        if let Some(age) = self.default_max_stale() {
             return Ok(Some(age));
         }
-        let text = self.filled("max_stale");
+        let text = self.non_empty("max_stale");
         let age = text.map(|text| {
             duration::parse(text).ok_or_else(|| format!("Invalid max_stale value {text:?}"))
         });
@@ -171,27 +171,27 @@ impl Params {
 
     /// The timeout of a blocking query, including jitter. `random` is in `0.0..1.0` and scales the
     /// jitter from zero to its maximum.
-    pub(super) fn wait(&self, draw: f64) -> Result<Duration, Refusal> {
-        let wait = match self.filled("wait") {
-            None => self.unsaid.wait,
+    pub(super) fn wait(&self, random: f64) -> Result<Duration, Refusal> {
+        let wait = match self.non_empty("wait") {
+            None => self.defaults.wait,
             Some(text) => duration::parse(text).ok_or_else(|| Refusal::bad("Invalid wait time"))?,
         };
         let wait = if wait.is_zero() {
-            self.unsaid.wait
+            self.defaults.wait
         } else {
             wait
         };
-        let wait = wait.min(self.unsaid.wait_max);
-        let jitter = (wait / JITTER_SHARE).mul_f64(draw.clamp(0.0, 1.0));
+        let wait = wait.min(self.defaults.wait_max);
+        let jitter = (wait / JITTER_DIVISOR).mul_f64(random.clamp(0.0, 1.0));
         Ok(wait.saturating_add(jitter))
     }
 
     /// Combines a query with the request's consistency and blocking parameters. See [`Self::wait`]
     /// for `random`.
-    pub(super) fn read(&self, query: Query, draw: f64) -> Result<Read, Refusal> {
+    pub(super) fn read(&self, query: Query, random: f64) -> Result<Read, Refusal> {
         let consistency = self.consistency()?;
-        let wait = self.wait(draw)?;
-        let index = match self.filled("index") {
+        let wait = self.wait(random)?;
+        let index = match self.non_empty("index") {
             None => 0,
             Some(text) => parse_u64(text).ok_or_else(|| Refusal::bad("Invalid index"))?,
         };
@@ -212,7 +212,7 @@ fn parse_u64(text: &str) -> Option<u64> {
 
 /// A request for one endpoint.
 #[derive(Debug)]
-pub(super) struct Ask {
+pub(super) struct ApiRequest {
     /// One of the methods that the endpoint accepts.
     pub(super) method: Method,
     /// The decoded path after the endpoint's prefix: `a/b` for `/v1/kv/a/b`. May be empty.
@@ -220,7 +220,7 @@ pub(super) struct Ask {
     /// The query parameters.
     pub(super) params: Params,
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
-    pub(super) draw: f64,
+    pub(super) random: f64,
     /// A copy of the `Accept` header. Header values point into the connection's read buffer, so
     /// keeping one would make hyper allocate a second buffer of 8 KiB.
     pub(super) accept: Option<Box<str>>,
@@ -229,16 +229,16 @@ pub(super) struct Ask {
     body: Mutex<Body>,
 }
 
-impl Ask {
+impl ApiRequest {
     /// `rest` is the decoded path after the endpoint's own path.
-    pub(super) fn new(request: Request, rest: String, params: Params, draw: f64) -> Self {
+    pub(super) fn new(request: Request, rest: String, params: Params, random: f64) -> Self {
         let (parts, body) = request.into_parts();
         let accept = parts.headers.get(header::ACCEPT);
         Self {
             method: parts.method,
             rest,
             params,
-            draw,
+            random,
             accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),
             body: Mutex::new(body),
         }
@@ -256,7 +256,7 @@ impl Ask {
     /// # Errors
     /// Like [`Self::into_value`], and 400 if it is not JSON.
     pub(super) async fn into_json(self) -> Result<Value, Refusal> {
-        parse_json(&self.into_value(Bound::USUAL).await?)
+        parse_json(&self.into_bytes(BodyLimit::DEFAULT).await?)
     }
 
     /// Reads the body as a JSON object. [`Loose`] accepts the different spellings of field names
@@ -274,14 +274,14 @@ impl Ask {
     /// # Errors
     /// Status 413 if the body exceeds the limit, 400 if it is truncated, and 408 if it does not
     /// arrive within 30 seconds.
-    pub(super) async fn into_value(self, bound: Bound) -> Result<Bytes, Refusal> {
+    pub(super) async fn into_bytes(self, limit: BodyLimit) -> Result<Bytes, Refusal> {
         let body = self.into_body();
         if let Some(len) = body.size_hint().exact()
-            && usize::try_from(len).map_or(true, |len| len > bound.max)
+            && usize::try_from(len).map_or(true, |len| len > limit.max)
         {
-            return Err(Refusal::too_large(Some(len), bound));
+            return Err(Refusal::too_large(Some(len), limit));
         }
-        tokio::time::timeout(VALUE_WITHIN, collect(body, bound))
+        tokio::time::timeout(BODY_TIMEOUT, collect(body, limit))
             .await
             .unwrap_or_else(|_elapsed| Err(Refusal::slow()))
     }
@@ -289,16 +289,16 @@ impl Ask {
 
 /// Maximum size of a request body in bytes, and the setting that the error message refers to.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Bound {
+pub(super) struct BodyLimit {
     pub(super) max: usize,
     pub(super) setting: &'static str,
 }
 
-impl Bound {
+impl BodyLimit {
     /// The limit for endpoints whose body size is not configurable.
-    pub(super) const USUAL: Self = Self::of_value(VALUE_BYTES_MAX);
+    pub(super) const DEFAULT: Self = Self::kv_value(VALUE_BYTES_MAX);
 
-    pub(super) const fn of_value(max: usize) -> Self {
+    pub(super) const fn kv_value(max: usize) -> Self {
         Self {
             max,
             setting: "kv_max_value_size",
@@ -316,14 +316,14 @@ pub(super) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
 
 /// Buffers a body, enforcing the limit on the bytes received, because `Content-Length` may be wrong
 /// or missing.
-async fn collect(body: Body, bound: Bound) -> Result<Bytes, Refusal> {
+async fn collect(body: Body, limit: BodyLimit) -> Result<Bytes, Refusal> {
     let mut chunks = body.into_data_stream();
     let mut value = BytesMut::new();
     while let Some(chunk) = chunks.next().await {
         let chunk =
             chunk.map_err(|error| Refusal::bad(format!("Request body ends early: {error}")))?;
-        if value.len() + chunk.len() > bound.max {
-            return Err(Refusal::too_large(None, bound));
+        if value.len() + chunk.len() > limit.max {
+            return Err(Refusal::too_large(None, limit));
         }
         value.extend_from_slice(&chunk);
     }

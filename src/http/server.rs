@@ -23,8 +23,8 @@ use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::endpoint::Behind;
-use super::listener::{Door, Origin, Visitor};
+use super::endpoint::Context;
+use super::listener::{Connection, Listener, Origin};
 use super::node::Node;
 use crate::host::{Refused, Stream, descriptor_share};
 use crate::tls::Tls;
@@ -40,14 +40,14 @@ const HEAD_BYTES_MAX: usize = 64 * 1024;
 /// Timeout for receiving a request's headers, which is also the idle timeout of a connection. It
 /// exceeds the 90 s idle timeout of Go's and reqwest's connection pools, so that the client closes
 /// first. Otherwise a client could send a request on a connection that the server has just closed.
-const HEAD_WITHIN: Duration = Duration::from_secs(100);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Grace period for in-flight requests at shutdown. It is longer than a write takes, and shorter
 /// than the stop timeout of service managers.
-const STOP_WITHIN: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Backoff after `accept` fails, which usually means that file descriptors are exhausted.
-const ACCEPT_REST: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Consul's response to a client with too many connections.
 const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\n\
@@ -71,7 +71,7 @@ pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future
 /// The API of one agent, with any number of listeners. Clones share its limits and stop together.
 #[derive(Clone)]
 pub struct Api {
-    behind: Behind,
+    context: Context,
     stopping: CancellationToken,
     slots: Arc<Semaphore>,
     clients: Arc<Clients>,
@@ -90,7 +90,7 @@ impl Api {
     pub fn new(node: Arc<dyn Node>) -> Self {
         let stopping = CancellationToken::new();
         Self {
-            behind: Behind::new(node, stopping.clone()),
+            context: Context::new(node, stopping.clone()),
             stopping,
             slots: Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share()))),
             clients: Arc::default(),
@@ -101,23 +101,26 @@ impl Api {
     ///
     /// # Panics
     /// If an endpoint panics.
-    pub async fn serve(self, door: Door, stop: impl Future<Output = ()>) {
+    pub async fn serve(self, listener: Listener, stop: impl Future<Output = ()>) {
         let mut connections = JoinSet::new();
         {
-            let accepting = self.accept(&door, &mut connections);
+            let accepting = self.accept(&listener, &mut connections);
             tokio::select! {
                 () = accepting => {}
                 () = stop => {}
             }
         }
-        drop(door);
+        drop(listener);
         self.stopping.cancel();
         let ending = async {
             while let Some(ended) = connections.join_next().await {
-                pass_panic_on(ended);
+                propagate_panic(ended);
             }
         };
-        if tokio::time::timeout(STOP_WITHIN, ending).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, ending)
+            .await
+            .is_err()
+        {
             warn!(
                 count = connections.len(),
                 "closed connections with unfinished http requests"
@@ -127,57 +130,57 @@ impl Api {
     }
 
     /// Accepts connections for ever, up to the limit.
-    async fn accept(&self, door: &Door, connections: &mut JoinSet<()>) {
-        let (mut refused, mut crowded) = (Refused::default(), Refused::default());
+    async fn accept(&self, listener: &Listener, connections: &mut JoinSet<()>) {
+        let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
         loop {
             let accepted = tokio::select! {
                 Some(ended) = connections.join_next() => {
-                    pass_panic_on(ended);
+                    propagate_panic(ended);
                     continue;
                 }
-                accepted = door.accept() => accepted,
+                accepted = listener.accept() => accepted,
             };
-            let (visitor, origin) = match accepted {
+            let (connection, origin) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     if let Some(count) = refused.tell() {
                         warn!(%error, count, "http accept failed");
                     }
-                    tokio::time::sleep(ACCEPT_REST).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             };
             let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
-                if let Some(count) = crowded.tell() {
+                if let Some(count) = over_limit.tell() {
                     let addr = origin.0.map(tracing::field::display);
                     warn!(addr, count, "http connections closed, too many in all");
                 }
                 continue;
             };
-            let is_plain = door.tls().is_none();
-            let Some(place) = self.admit(slot, &visitor, origin, is_plain) else {
+            let is_plain = listener.tls().is_none();
+            let Some(permits) = self.admit(slot, &connection, origin, is_plain) else {
                 continue;
             };
-            let (api, tls) = (self.clone(), door.tls().cloned());
+            let (api, tls) = (self.clone(), listener.tls().cloned());
             connections.spawn(async move {
-                api.attend(visitor, tls, origin).await;
-                drop(place);
+                api.serve_connection(connection, tls, origin).await;
+                drop(permits);
             });
         }
     }
 
     /// Serves one connection, after the handshake if it uses TLS.
-    async fn attend(self, visitor: Visitor, tls: Option<Tls>, origin: Origin) {
+    async fn serve_connection(self, connection: Connection, tls: Option<Tls>, origin: Origin) {
         let stream = match tls {
-            None => Some(visitor.into_stream()),
+            None => Some(connection.into_stream()),
             Some(tls) => {
-                let within = self.behind.node.http().handshake_within;
+                let timeout = self.context.node.http().handshake_within;
                 // Boxed, so that the connection does not keep the handshake's 4 KiB while it is open.
-                Box::pin(visitor.seal(&tls, within)).await
+                Box::pin(connection.handshake(&tls, timeout)).await
             }
         };
         if let Some(stream) = stream {
-            self.talk(stream, origin).await;
+            self.serve_http(stream, origin).await;
         }
     }
 
@@ -186,35 +189,35 @@ impl Api {
     fn admit(
         &self,
         slot: OwnedSemaphorePermit,
-        visitor: &Visitor,
+        connection: &Connection,
         origin: Origin,
         is_plain: bool,
-    ) -> Option<(OwnedSemaphorePermit, Option<Seat>)> {
+    ) -> Option<(OwnedSemaphorePermit, Option<ClientPermit>)> {
         let Some(client) = origin.0 else {
             return Some((slot, None));
         };
-        let max = self.behind.node.http().max_conns_per_client;
-        let Some(seat) = Clients::seat(&self.clients, client, max) else {
+        let max = self.context.node.http().max_conns_per_client;
+        let Some(permit) = Clients::try_acquire(&self.clients, client, max) else {
             debug!(addr = %client, "http connection refused, too many from this address");
             if is_plain {
-                visitor.tell(TOO_MANY);
+                connection.try_send(TOO_MANY);
             }
             return None;
         };
-        Some((slot, Some(seat)))
+        Some((slot, Some(permit)))
     }
 
     /// Serves HTTP requests on an established stream.
-    async fn talk(&self, stream: Stream, origin: Origin) {
+    async fn serve_http(&self, stream: Stream, origin: Origin) {
         let mut builder = Builder::new();
         builder
             .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_WITHIN)
+            .header_read_timeout(HEADER_TIMEOUT)
             .max_buf_size(HEAD_BYTES_MAX)
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
-            let answer = self.behind.answer(request.map(Body::new), origin);
+            let answer = self.context.answer(request.map(Body::new), origin);
             answer.never_error()
         });
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -232,13 +235,13 @@ impl Api {
 
     /// Handles an in-process request from another part of the agent.
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
-        self.behind.answer(request, Origin(None)).await
+        self.context.answer(request, Origin(None)).await
     }
 }
 
 /// Propagates a connection task's panic. This stops the agent, which is safer than running on in an
 /// inconsistent state.
-fn pass_panic_on(ended: Result<(), JoinError>) {
+fn propagate_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && let Ok(panic) = error.try_into_panic()
     {
@@ -254,7 +257,7 @@ struct Clients {
 
 impl Clients {
     /// Counts a connection, unless the address has reached its limit; 0 is no limit.
-    fn seat(clients: &Arc<Self>, client: IpAddr, max: usize) -> Option<Seat> {
+    fn try_acquire(clients: &Arc<Self>, client: IpAddr, max: usize) -> Option<ClientPermit> {
         let mut counts = clients
             .counts
             .lock()
@@ -264,7 +267,7 @@ impl Clients {
             return None;
         }
         *count += 1;
-        Some(Seat {
+        Some(ClientPermit {
             clients: Arc::clone(clients),
             client,
         })
@@ -273,12 +276,12 @@ impl Clients {
 
 /// Counts one connection against its client's limit until dropped.
 #[derive(Debug)]
-struct Seat {
+struct ClientPermit {
     clients: Arc<Clients>,
     client: IpAddr,
 }
 
-impl Drop for Seat {
+impl Drop for ClientPermit {
     fn drop(&mut self) {
         let mut counts = self
             .clients
@@ -320,10 +323,10 @@ mod tests {
             within.read_exact(&mut answer).await.unwrap();
             assert_eq!(&answer, b"HTTP/1.1 200");
         };
-        let (door, mut connections) = (Door::from(listener), JoinSet::new());
+        let (listener, mut connections) = (Listener::from(listener), JoinSet::new());
         tokio::select! {
-            () = api.accept(&door, &mut connections) => {}
-            asked = tokio::time::timeout(HEAD_WITHIN / 2, asking) => asked.unwrap(),
+            () = api.accept(&listener, &mut connections) => {}
+            asked = tokio::time::timeout(HEADER_TIMEOUT / 2, asking) => asked.unwrap(),
         }
     }
 
@@ -331,14 +334,14 @@ mod tests {
     fn a_connection_that_goes_makes_room_for_one_of_its_address() {
         let clients = Arc::new(Clients::default());
         let [ip, other] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from);
-        let seat = |ip| Clients::seat(&clients, ip, 200);
-        let mut seats: Vec<Seat> = std::iter::from_fn(|| seat(ip)).collect();
-        assert_eq!(seats.len(), 200);
-        assert!(seat(other).is_some());
-        assert!(Clients::seat(&clients, ip, 0).is_some());
-        drop(seats.pop());
-        assert!(seat(ip).is_some());
-        drop(seats);
+        let permit = |ip| Clients::try_acquire(&clients, ip, 200);
+        let mut permits: Vec<ClientPermit> = std::iter::from_fn(|| permit(ip)).collect();
+        assert_eq!(permits.len(), 200);
+        assert!(permit(other).is_some());
+        assert!(Clients::try_acquire(&clients, ip, 0).is_some());
+        drop(permits.pop());
+        assert!(permit(ip).is_some());
+        drop(permits);
         assert!(clients.counts.lock().unwrap().is_empty());
     }
 }

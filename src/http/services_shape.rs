@@ -89,9 +89,9 @@ pub(super) struct ServiceHealthJson<C> {
 }
 
 impl<C> ServiceHealthJson<C> {
-    pub(super) fn new(word: Word, service: AgentServiceJson, checks: Vec<C>) -> Self {
+    pub(super) fn new(status: AggregatedStatus, service: AgentServiceJson, checks: Vec<C>) -> Self {
         Self {
-            aggregated_status: word.as_str(),
+            aggregated_status: status.as_str(),
             service: Some(service),
             checks: Some(checks),
         }
@@ -109,17 +109,17 @@ impl<C> ServiceHealthJson<C> {
 
 /// The overall health of a service, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Word {
+pub(super) enum AggregatedStatus {
     /// The worst state of its checks.
     Health(Health),
     /// The service or its node is in maintenance mode.
     Maintenance,
 }
 
-impl Word {
+impl AggregatedStatus {
     /// Aggregates the checks of a service and its node; the worst status wins.
     pub(super) fn of(checks: &[CheckEntry]) -> Self {
-        let words = checks.iter().map(|entry| {
+        let statuses = checks.iter().map(|entry| {
             let id = &entry.check.id;
             if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) {
                 Self::Maintenance
@@ -127,7 +127,7 @@ impl Word {
                 Self::Health(entry.check.status)
             }
         });
-        words.max().unwrap_or(Self::Health(Health::Passing))
+        statuses.max().unwrap_or(Self::Health(Health::Passing))
     }
 
     pub(super) const fn as_str(self) -> &'static str {

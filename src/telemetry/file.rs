@@ -47,8 +47,8 @@ pub(super) struct LogFile {
 impl LogFile {
     /// Opens or creates a log file. The parent directory must exist.
     pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
-        let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir();
-        let path = if is_folder {
+        let is_directory = path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir();
+        let path = if is_directory {
             path.join(FILE_NAME)
         } else {
             path.to_owned()
@@ -74,7 +74,7 @@ impl LogFile {
         let is_full = self.rotation.max_bytes > 0 && self.bytes >= self.rotation.max_bytes;
         if is_full || age >= self.rotation.max_age {
             // If rotation fails, keep writing to the old file.
-            drop(self.replace());
+            drop(self.rotate());
         }
         self.bytes = self
             .bytes
@@ -82,14 +82,14 @@ impl LogFile {
         self.file.write_all(line)
     }
 
-    fn replace(&mut self) -> io::Result<()> {
+    fn rotate(&mut self) -> io::Result<()> {
         // Reset first, so that a failed rotation is not retried on every line.
         (self.since, self.bytes) = (SystemTime::now(), 0);
         let end = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let (start, ending) = self.name_parts();
+        let (prefix, suffix) = self.name_parts();
         fs::rename(
             &self.path,
-            self.path.with_file_name(format!("{start}{end}{ending}")),
+            self.path.with_file_name(format!("{prefix}{end}{suffix}")),
         )?;
         self.file = append(&self.path)?;
         self.remove_old()
@@ -97,12 +97,12 @@ impl LogFile {
 
     /// The prefix and suffix around the timestamp in a rotated file's name.
     fn name_parts(&self) -> (String, String) {
-        let start = self.path.file_stem().unwrap_or_default();
-        let ending = match self.path.extension() {
-            Some(ending) => format!(".{}", ending.to_string_lossy()),
+        let prefix = self.path.file_stem().unwrap_or_default();
+        let suffix = match self.path.extension() {
+            Some(suffix) => format!(".{}", suffix.to_string_lossy()),
             None => ".log".to_owned(),
         };
-        (format!("{}-", start.to_string_lossy()), ending)
+        (format!("{}-", prefix.to_string_lossy()), suffix)
     }
 
     /// Removes the oldest rotated files beyond the limit.
@@ -110,19 +110,19 @@ impl LogFile {
         let Some(kept) = self.rotation.kept else {
             return Ok(());
         };
-        let (start, ending) = self.name_parts();
+        let (prefix, suffix) = self.name_parts();
         let time = |path: &PathBuf| {
             let name = path.file_name()?.to_str()?;
             let time = name
-                .strip_prefix(start.as_str())?
-                .strip_suffix(ending.as_str())?;
+                .strip_prefix(prefix.as_str())?
+                .strip_suffix(suffix.as_str())?;
             time.parse::<u128>().ok()
         };
-        let folder = self
+        let directory = self
             .path
             .parent()
-            .filter(|folder| !folder.as_os_str().is_empty());
-        let entries = fs::read_dir(folder.unwrap_or_else(|| Path::new(".")))?;
+            .filter(|directory| !directory.as_os_str().is_empty());
+        let entries = fs::read_dir(directory.unwrap_or_else(|| Path::new(".")))?;
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let mut old: Vec<(u128, PathBuf)> = paths
             .filter_map(|path| Some((time(&path)?, path)))

@@ -35,17 +35,17 @@ where
 {
     fn on_new_span(&self, attrs: &Attributes<'_>, id: &Id, ctx: Context<'_, S>) {
         if let Some(span) = ctx.span(id) {
-            let mut gathered = Gathered::default();
-            attrs.record(&mut gathered);
-            span.extensions_mut().replace(gathered);
+            let mut recorded = Recorded::default();
+            attrs.record(&mut recorded);
+            span.extensions_mut().replace(recorded);
         }
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, ctx: Context<'_, S>) {
         if let Some(span) = ctx.span(id)
-            && let Some(gathered) = span.extensions_mut().get_mut::<Gathered>()
+            && let Some(recorded) = span.extensions_mut().get_mut::<Recorded>()
         {
-            values.record(gathered);
+            values.record(recorded);
         }
     }
 
@@ -69,11 +69,11 @@ where
     let mut fields = Fields::new();
     let spans = ctx.event_scope(event).into_iter();
     for span in spans.flat_map(Scope::from_root) {
-        if let Some(gathered) = span.extensions().get::<Gathered>() {
-            fields.extend(gathered.fields.iter().cloned());
+        if let Some(recorded) = span.extensions().get::<Recorded>() {
+            fields.extend(recorded.fields.iter().cloned());
         }
     }
-    let mut own = Gathered::default();
+    let mut own = Recorded::default();
     event.record(&mut own);
     fields.append(&mut own.fields);
     let metadata = event.metadata();
@@ -88,18 +88,18 @@ where
 
 /// The message and fields recorded from an event or span.
 #[derive(Debug, Default)]
-struct Gathered {
+struct Recorded {
     message: String,
     fields: Fields,
 }
 
-impl Gathered {
+impl Recorded {
     fn put(&mut self, field: &Field, value: impl Into<Value>) {
         self.fields.push((field.name(), value.into()));
     }
 }
 
-impl Visit for Gathered {
+impl Visit for Recorded {
     fn record_f64(&mut self, field: &Field, value: f64) {
         self.put(field, value);
     }

@@ -112,7 +112,7 @@ fn logger(target: &str) -> Cow<'_, str> {
     match (path.next(), path.next()) {
         (Some("quorate"), None | Some("agent")) => "agent".into(),
         (Some("quorate"), Some("raft")) => "agent.server.raft".into(),
-        (Some("quorate"), Some(room)) => format!("agent.{room}").into(),
+        (Some("quorate"), Some(module)) => format!("agent.{module}").into(),
         (Some("quorate_providers"), _) => "agent.providers".into(),
         (_, Some(_)) => target.replace("::", ".").into(),
         (_, None) => target.into(),

@@ -69,7 +69,7 @@ impl Dial {
     /// Sets the minimum level to log.
     pub fn set(&self, level: Level) {
         // This fails only if the subscriber has been dropped.
-        drop(self.0.reload(shown(level)));
+        drop(self.0.reload(targets_for(level)));
     }
 }
 
@@ -88,7 +88,7 @@ pub fn init(level: Level, format: Format) -> Result<Dial, LogError> {
 ///
 /// [`LogError`] if a global subscriber is already installed.
 pub fn init_to(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogError> {
-    let (subscriber, dial) = dialled(level, format, outputs);
+    let (subscriber, dial) = reloadable(level, format, outputs);
     let subscriber = subscriber.with(monitor::layer());
     tracing::subscriber::set_global_default(subscriber).map_err(|source| LogError { source })?;
     Ok(dial)
@@ -100,10 +100,10 @@ pub fn subscriber<W>(level: Level, format: Format, writer: W) -> impl Subscriber
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
-    dialled(level, format, writer).0
+    reloadable(level, format, writer).0
 }
 
-fn dialled<W>(
+fn reloadable<W>(
     level: Level,
     format: Format,
     writer: W,
@@ -114,7 +114,7 @@ fn dialled<W>(
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
-    let (filter, handle) = reload::Layer::new(shown(level));
+    let (filter, handle) = reload::Layer::new(targets_for(level));
     let lines = Lines::new(format, writer).with_filter(filter);
     (Registry::default().with(lines), Dial(handle))
 }
@@ -122,7 +122,7 @@ where
 /// The log filter. Dependencies log at `warn` or above, because their lower levels describe
 /// internals. openraft logs only errors: it warns at every heartbeat to a dead peer, which our own
 /// lines already cover.
-fn shown(level: Level) -> Targets {
+fn targets_for(level: Level) -> Targets {
     Targets::new()
         .with_default(level.max(Level::Warn).filter())
         .with_target("openraft", Level::Error.filter())
@@ -234,11 +234,11 @@ mod tests {
         ];
         for (level, expected) in rows {
             let lines = logged(level, Format::Text, all).lines(0);
-            let shown: Vec<&str> = lines
+            let targets_for: Vec<&str> = lines
                 .iter()
                 .filter_map(|line| line.split(' ').next_back())
                 .collect();
-            assert_eq!(shown.join(" "), expected, "{level}");
+            assert_eq!(targets_for.join(" "), expected, "{level}");
         }
     }
 
@@ -246,7 +246,7 @@ mod tests {
     fn a_dial_turns_the_log_up_and_down() {
         let page = Page::default();
         let writer = page.clone();
-        let (subscriber, dial) = dialled(Level::Warn, Format::Text, move || writer.clone());
+        let (subscriber, dial) = reloadable(Level::Warn, Format::Text, move || writer.clone());
         tracing::subscriber::with_default(subscriber, || {
             for (level, text) in [(Level::Info, "a"), (Level::Error, "b"), (Level::Info, "c")] {
                 dial.set(level);

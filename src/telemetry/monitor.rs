@@ -16,7 +16,7 @@ use tracing_subscriber::{Layer, reload};
 
 use super::layer::line_of;
 use super::line::Line;
-use super::{Format, Level, shown};
+use super::{Format, Level, targets_for};
 
 /// Maximum number of lines buffered per reader, as in Consul.
 const QUEUE: usize = 512;
@@ -113,7 +113,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn update_filter() {
     if let Some(set) = FILTER.get().map(lock) {
         let lowest = lock(&READERS).iter().map(|reader| reader.level).min();
-        set(lowest.map_or_else(Targets::new, shown));
+        set(lowest.map_or_else(Targets::new, targets_for));
     }
 }
 
@@ -125,12 +125,12 @@ where
     let (filter, handle) = reload::Layer::<Targets, S>::new(Targets::new());
     // Reloading fails only if the subscriber has been dropped.
     FILTER.get_or_init(|| Mutex::new(Box::new(move |targets| drop(handle.reload(targets)))));
-    Copies.with_filter(filter)
+    MonitorLayer.with_filter(filter)
 }
 
-struct Copies;
+struct MonitorLayer;
 
-impl<S: Subscriber + for<'span> LookupSpan<'span>> Layer<S> for Copies {
+impl<S: Subscriber + for<'span> LookupSpan<'span>> Layer<S> for MonitorLayer {
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
         let line = line_of(event, &ctx);
         for reader in lock(&READERS).iter().filter(|it| it.level <= line.level) {

@@ -19,12 +19,12 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
 use crate::config::{ApiPlace, Config, UnixSockets};
 use crate::host::why_not_bound;
-use crate::http::{Api, Door};
+use crate::http::{Api, Listener};
 use crate::tls::Tls;
 
 /// A bound listener of the HTTP API.
 pub(crate) struct ApiListener {
-    door: Door,
+    listener: Listener,
     /// The address in the form that is logged.
     shown: String,
     is_tls: bool,
@@ -60,7 +60,7 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>,
                 })?;
                 let addr = listener.local_addr().unwrap_or(addr);
                 ApiListener {
-                    door: listener.into(),
+                    listener: listener.into(),
                     shown: addr.to_string(),
                     is_tls: port.is_tls,
                     plain: (!port.is_tls).then_some(addr),
@@ -74,7 +74,7 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>,
                     source,
                 })?;
                 ApiListener {
-                    door: listener.into(),
+                    listener: listener.into(),
                     shown: path.display().to_string(),
                     is_tls: port.is_tls,
                     plain: None,
@@ -83,7 +83,7 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>,
             }
         };
         if port.is_tls {
-            one.door = one.door.with_tls(tls.clone());
+            one.listener = one.listener.with_tls(tls.clone());
         }
         opened.push(one);
     }
@@ -155,7 +155,7 @@ pub(crate) fn serve(
         info!(target: "agent", address = one.shown, network, protocol, "Starting server");
         let (api, stopping) = (api.clone(), tasks.stopping());
         tasks.spawn_to_end("http", async move {
-            api.serve(one.door, stopping.cancelled_owned()).await;
+            api.serve(one.listener, stopping.cancelled_owned()).await;
             drop(one.socket);
         });
     }

@@ -224,9 +224,9 @@ async fn a_blocking_read_returns_the_same_when_its_time_is_over() {
     );
 }
 
-fn read(query: &str, draw: f64) -> Option<Read> {
+fn read(query: &str, random: f64) -> Option<Read> {
     let uri: Uri = format!("/v1/kv/a?{query}").parse().unwrap();
-    Params::new(&uri).read(Query::Nodes, draw).ok()
+    Params::new(&uri).read(Query::Nodes, random).ok()
 }
 
 #[test]
@@ -245,8 +245,8 @@ fn a_wait_is_bounded_and_gets_a_sixteenth_of_jitter_at_most() {
         ("index=&wait=1s", 0.0, None, 1_000),
         ("wait=1s", 0.0, None, 1_000),
     ];
-    for (query, draw, min_index, millis) in rows {
-        let read = read(query, draw).unwrap();
+    for (query, random, min_index, millis) in rows {
+        let read = read(query, random).unwrap();
         let expected = (min_index, Duration::from_millis(millis));
         assert_eq!((read.min_index, read.wait), expected, "{query}");
         assert_eq!(read.consistency, Consistency::Default, "{query}");
@@ -255,12 +255,12 @@ fn a_wait_is_bounded_and_gets_a_sixteenth_of_jitter_at_most() {
 
 proptest! {
     #[test]
-    fn no_query_string_makes_it_panic(query in "[ -~]{0,60}|[%=&+0-9a-fA-F]{0,60}", draw: f64) {
+    fn no_query_string_makes_it_panic(query in "[ -~]{0,60}|[%=&+0-9a-fA-F]{0,60}", random: f64) {
         let Ok(uri) = format!("/v1/kv/a?{query}").parse::<Uri>() else { return Ok(()) };
         let params = Params::new(&uri);
         let _sorted = params.sorted();
         let _number = params.number("cas");
-        if let Ok(read) = params.read(Query::Nodes, draw) {
+        if let Ok(read) = params.read(Query::Nodes, random) {
             prop_assert!(read.wait <= Duration::from_millis(637_500));
             prop_assert!(!read.wait.is_zero());
         }

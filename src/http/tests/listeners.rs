@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::http::fake::FakeNode;
-use crate::http::{Access, Api, Client, Door};
+use crate::http::{Access, Api, Client, Listener};
 use crate::tls::make::{Ca, Wish};
 use crate::tls::{Caller, Settings, Tls};
 
@@ -61,10 +61,10 @@ impl Files {
 }
 
 /// Serves a made-up agent until the guard is dropped.
-fn serve(door: Door) -> DropGuard {
+fn serve(listener: Listener) -> DropGuard {
     let stop = CancellationToken::new();
     let api = Api::new(Arc::new(FakeNode::default()));
-    tokio::spawn(api.serve(door, stop.clone().cancelled_owned()));
+    tokio::spawn(api.serve(listener, stop.clone().cancelled_owned()));
     stop.drop_guard()
 }
 
@@ -80,7 +80,7 @@ async fn https_asks_each_side_for_what_it_was_told_to() {
     for verifies in [false, true] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let _serving = serve(Door::from(listener).with_tls(files.of_api(verifies)));
+        let _serving = serve(Listener::from(listener).with_tls(files.of_api(verifies)));
         let access = |address: &str, tls: Caller| Access {
             address: Some(format!("{address}:{port}")),
             tls,
@@ -141,7 +141,7 @@ async fn a_certificate_that_signed_itself_is_its_own_ca() {
     };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("https://{}", listener.local_addr().unwrap());
-    let _serving = serve(Door::from(listener).with_tls(Tls::load(&settings).unwrap()));
+    let _serving = serve(Listener::from(listener).with_tls(Tls::load(&settings).unwrap()));
     let told = ask(Access {
         address: Some(address),
         tls: Caller {

@@ -6,19 +6,22 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::task::JoinError;
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::listing;
 use crate::http::node::{NodeError, OWN_ADDRESS};
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::http::shape::{MemberJson, SelfJson, VersionJson};
 use crate::types::{Member, MemberStatus};
 
 /// Describes this agent.
-pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Result<Reply, Refusal>> {
+pub(in crate::http) fn own(
+    context: Context,
+    request: ApiRequest,
+) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let own = behind.node.own();
-        let members = behind.node.members();
+        let own = context.node.own();
+        let members = context.node.members();
         let known = members
             .into_iter()
             .find(|member| member.says.node_id == own.says.node_id);
@@ -27,50 +30,50 @@ pub(in crate::http) fn own(behind: Behind, ask: Ask) -> BoxFuture<'static, Resul
             status: MemberStatus::Alive,
         });
         let mut shown = SelfJson::new(own, &member);
-        shown.coord = super::coordinate::own(&behind);
-        Reply::json(&ask.params, &shown)
+        shown.coord = super::coordinate::own(&context);
+        Reply::json(&request.params, &shown)
     }
     .boxed()
 }
 
 /// The version of the program.
 pub(in crate::http) fn version(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let version = VersionJson {
             sha: String::new(),
             build_date: String::new(),
-            human_version: behind.node.own().says.build,
+            human_version: context.node.own().says.build,
             fips: String::new(),
         };
-        Reply::json(&ask.params, &version)
+        Reply::json(&request.params, &version)
     }
     .boxed()
 }
 
 /// All members that gossip knows.
 pub(in crate::http) fn members(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let members = behind.node.members();
+        let members = context.node.members();
         let members = members.iter().map(MemberJson::from).collect();
-        let members = listing::keep(&behind, &ask, members).await?;
-        Reply::json(&ask.params, &members)
+        let members = listing::apply_filter(&context, &request, members).await?;
+        Reply::json(&request.params, &members)
     }
     .boxed()
 }
 
 /// Reloads the settings.
 pub(in crate::http) fn reload(
-    behind: Behind,
-    _ask: Ask,
+    context: Context,
+    _request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        behind.node.reload().await?;
+        context.node.reload().await?;
         Ok(Reply::empty())
     }
     .boxed()
@@ -78,15 +81,15 @@ pub(in crate::http) fn reload(
 
 /// Joins the agent at the address in the path.
 pub(in crate::http) fn join(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        match behind.node.join(&ask.rest).await {
+        match context.node.join(&request.rest).await {
             // Consul's clients expect a self-join to succeed. `quorate join` passes `?others` to
             // get an error instead.
             Err(NodeError::Failed(text))
-                if text.ends_with(OWN_ADDRESS) && !ask.params.has("others") =>
+                if text.ends_with(OWN_ADDRESS) && !request.params.has("others") =>
             {
                 Ok(Reply::empty())
             }
@@ -100,14 +103,14 @@ pub(in crate::http) fn join(
 /// Consul the body is empty; with `?stages` it has one line for each step. The leave runs in its
 /// own task, so that it completes even if the client disconnects.
 pub(in crate::http) fn leave(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let force = ask.params.has("force");
-        let leaving = tokio::spawn(async move { behind.node.leave(force).await });
+        let force = request.params.has("force");
+        let leaving = tokio::spawn(async move { context.node.leave(force).await });
         let stages = finish(leaving.await)?;
-        Ok(if ask.params.has("stages") {
+        Ok(if request.params.has("stages") {
             Reply::lines(&stages)
         } else {
             Reply::empty()
@@ -118,12 +121,12 @@ pub(in crate::http) fn leave(
 
 /// Marks the failed member in the path as left, or forgets it with `?prune`.
 pub(in crate::http) fn force_leave(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let prune = ask.params.has("prune");
-        behind.node.force_leave(&ask.rest, prune).await?;
+        let prune = request.params.has("prune");
+        context.node.force_leave(&request.rest, prune).await?;
         Ok(Reply::empty())
     }
     .boxed()

@@ -8,29 +8,29 @@ use tracing::error;
 
 use crate::config::parse_switch;
 use crate::definition::ServiceDefinition;
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::{Ask, Params};
+use crate::http::request::{ApiRequest, Params};
 use crate::http::services_shape::AgentServiceJson;
 use crate::services::Services;
 use crate::state::Query;
 
 /// All services by id.
 pub(in crate::http) fn services(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let datacenter = behind.own.datacenter.clone();
-        let services = behind.services()?.services();
+        let datacenter = context.own.datacenter.clone();
+        let services = context.services()?.services();
         let services = services.values();
         let shown = services.map(|service| AgentServiceJson::new(service, datacenter.as_str()));
-        let kept = listing::keep(&behind, &ask, shown.collect()).await?;
+        let kept = listing::apply_filter(&context, &request, shown.collect()).await?;
         let by_id = kept
             .into_iter()
             .map(|service| (service.id.clone(), service));
-        Reply::json(&ask.params, &by_id.collect::<BTreeMap<_, _>>())
+        Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
     }
     .boxed()
 }
@@ -38,19 +38,19 @@ pub(in crate::http) fn services(
 /// Returns one service. With `?hash`, blocks until the service's content hash differs from that
 /// value.
 pub(in crate::http) fn service(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let datacenter = behind.own.datacenter.clone();
-        let services = behind.services()?;
-        let known = ask.params.filled("hash").map(str::to_owned);
+        let datacenter = context.own.datacenter.clone();
+        let services = context.services()?;
+        let known = request.params.non_empty("hash").map(str::to_owned);
         let look = || {
-            let service = services.service(&ask.rest)?;
+            let service = services.service(&request.rest)?;
             Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
         };
         if let Some(known) = known {
-            let wait = ask.params.read(Query::Events, ask.draw)?.wait;
+            let wait = request.params.read(Query::Events, request.random)?.wait;
             let mut changes = services.changes();
             let other = async {
                 while look().is_some_and(|(_, hash)| hash == known)
@@ -59,33 +59,33 @@ pub(in crate::http) fn service(
             };
             // On timeout, respond with the unchanged service.
             let waiting = tokio::time::timeout(wait, other);
-            drop(behind.unless_stopping(waiting).await?);
+            drop(context.unless_stopping(waiting).await?);
         }
         let Some((service, hash)) = look() else {
             return Err(Refusal::not_found(format!(
                 "unknown service ID: {}",
-                ask.rest
+                request.rest
             )));
         };
-        Ok(Reply::json(&ask.params, &service)?.with_content_hash(&hash))
+        Ok(Reply::json(&request.params, &service)?.with_content_hash(&hash))
     }
     .boxed()
 }
 
 /// Registers the service in the body.
 pub(in crate::http) fn register(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let replaces = ask.params.value("replace-existing-checks");
+        let replaces = request.params.value("replace-existing-checks");
         let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
-        let definition = ServiceDefinition::read(ask.into_object().await?)?;
+        let definition = ServiceDefinition::read(request.into_object().await?)?;
         if definition.wants_sidecar {
             let text = "Invalid SidecarService: there is no service mesh; register without it";
             return Err(Refusal::bad(text));
         }
-        let services = behind.services()?;
+        let services = context.services()?;
         services.register(definition, replaces).await?;
         sync(services).await;
         Ok(Reply::empty())
@@ -95,12 +95,12 @@ pub(in crate::http) fn register(
 
 /// Removes the service in the path.
 pub(in crate::http) fn deregister(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let services = behind.services()?;
-        services.deregister(&ask.rest).await?;
+        let services = context.services()?;
+        services.deregister(&request.rest).await?;
         sync(services).await;
         Ok(Reply::empty())
     }
@@ -109,28 +109,28 @@ pub(in crate::http) fn deregister(
 
 /// Starts or ends the maintenance mode of the service in the path.
 pub(in crate::http) fn maintenance(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        if ask.rest.is_empty() {
+        if request.rest.is_empty() {
             return Err(Refusal::bad("Missing service ID"));
         }
-        maintain(&behind, Some(&ask.rest), &ask.params).await
+        maintain(&context, Some(&request.rest), &request.params).await
     }
     .boxed()
 }
 
 /// Starts or ends the maintenance mode of the node.
 pub(in crate::http) fn node_maintenance(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move { maintain(&behind, None, &ask.params).await }.boxed()
+    async move { maintain(&context, None, &request.params).await }.boxed()
 }
 
 async fn maintain(
-    behind: &Behind,
+    context: &Context,
     service: Option<&str>,
     params: &Params,
 ) -> Result<Reply, Refusal> {
@@ -139,7 +139,7 @@ async fn maintain(
     let is_on = parse_switch(enable)
         .ok_or_else(|| Refusal::bad(format!("Invalid value for enable: {enable:?}")))?;
     let reason = params.value("reason").unwrap_or_default();
-    let services = behind.services()?;
+    let services = context.services()?;
     services.maintain(service, is_on, reason).await?;
     sync(services).await;
     Ok(Reply::empty())

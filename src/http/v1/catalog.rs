@@ -9,45 +9,45 @@ use crate::http::catalog_body::registration;
 use crate::http::catalog_shape::{
     CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson,
 };
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::state::{Answer, Applied, CatalogNode, Command, Deregistration, Instance, Query};
 
 type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
 /// Lists the datacenters. The result always contains only the local datacenter.
-pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn datacenters(context: Context, request: ApiRequest) -> Served {
     async move {
-        let own = behind.own.datacenter.clone();
-        Reply::json(&ask.params, &[own.as_str()])
+        let own = context.own.datacenter.clone();
+        Reply::json(&request.params, &[own.as_str()])
     }
     .boxed()
 }
 
 /// Writes a node with a service and checks.
-pub(in crate::http) fn register(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn register(context: Context, request: ApiRequest) -> Served {
     async move {
-        let params = ask.params.clone();
-        let own = behind.own.datacenter.clone();
-        let registration = registration(ask.into_object().await?, own.as_str())?;
+        let params = request.params.clone();
+        let own = context.own.datacenter.clone();
+        let registration = registration(request.into_object().await?, own.as_str())?;
         if registration.node.datacenter != own.as_str() {
             return Err(Refusal::failed("No path to datacenter"));
         }
-        write(&behind, Command::Register(vec![registration])).await?;
+        write(&context, Command::Register(vec![registration])).await?;
         Reply::json(&params, &true)
     }
     .boxed()
 }
 
 /// Removes a node, or one of its services or checks.
-pub(in crate::http) fn deregister(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn deregister(context: Context, request: ApiRequest) -> Served {
     async move {
-        let params = ask.params.clone();
-        let mut body = ask.into_object().await?;
+        let params = request.params.clone();
+        let mut body = request.into_object().await?;
         let named = |text: String| Some(text).filter(|text| !text.is_empty());
-        let own = behind.own.datacenter.clone();
+        let own = context.own.datacenter.clone();
         if named(body.text("Datacenter")?).is_some_and(|name| name != own.as_str()) {
             return Err(Refusal::failed("No path to datacenter"));
         }
@@ -59,24 +59,24 @@ pub(in crate::http) fn deregister(behind: Behind, ask: Ask) -> Served {
         if what.node.is_empty() {
             return Err(Refusal::failed("Must provide node"));
         }
-        write(&behind, Command::Deregister(what)).await?;
+        write(&context, Command::Deregister(what)).await?;
         Reply::json(&params, &true)
     }
     .boxed()
 }
 
 /// Applies a command through raft. Returns an error if the state machine rejects it.
-pub(in crate::http) async fn write(behind: &Behind, command: Command) -> Result<(), Refusal> {
-    match behind.node.apply(command).await? {
+pub(in crate::http) async fn write(context: &Context, command: Command) -> Result<(), Refusal> {
+    match context.node.apply(command).await? {
         Applied::Refused(text) => Err(Refusal::failed(text)),
         _ => Ok(()),
     }
 }
 
 /// The nodes, sorted by name.
-pub(in crate::http) fn nodes(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn nodes(context: Context, request: ApiRequest) -> Served {
     async move {
-        let meta = ask.params.node_meta();
+        let meta = request.params.node_meta();
         let shape = |answer| match answer {
             Answer::CatalogNodes(nodes) => {
                 let nodes = nodes.iter().filter(|node| has_meta(node, &meta));
@@ -84,7 +84,14 @@ pub(in crate::http) fn nodes(behind: Behind, ask: Ask) -> Served {
             }
             _ => Err(Refusal::mismatch()),
         };
-        listing::list(behind, &ask, Query::CatalogNodes, |node| &node.node, shape).await
+        listing::list(
+            context,
+            &request,
+            Query::CatalogNodes,
+            |node| &node.node,
+            shape,
+        )
+        .await
     }
     .boxed()
 }
@@ -97,12 +104,12 @@ pub(in crate::http) fn has_meta(node: &CatalogNode, wanted: &[(String, String)])
 }
 
 /// The names of all services with the tags of their instances.
-pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn services(context: Context, request: ApiRequest) -> Served {
     async move {
-        if ask.params.filled("filter").is_some() {
-            return filtered_services(behind, ask).await;
+        if request.params.non_empty("filter").is_some() {
+            return filtered_services(context, request).await;
         }
-        let query = match ask.params.node_meta() {
+        let query = match request.params.node_meta() {
             node_meta if node_meta.is_empty() => Query::ServiceNames,
             node_meta => Query::Services { node_meta },
         };
@@ -113,39 +120,39 @@ pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
             }
             _ => Err(Refusal::mismatch()),
         };
-        listing::answer(behind, &ask, query, shape).await
+        listing::answer(context, &request, query, shape).await
     }
     .boxed()
 }
 
 /// The names and tags of services, from only those instances that match `?filter`.
-async fn filtered_services(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
-    let read = ask
+async fn filtered_services(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+    let read = request
         .params
-        .read(Query::Instances { service: None }, ask.draw)?;
+        .read(Query::Instances { service: None }, request.random)?;
     let consistency = read.consistency;
-    let found = behind.read(read).await?;
+    let found = context.read(read).await?;
     let Answer::Instances(instances) = &found.answer else {
         return Err(Refusal::mismatch());
     };
-    let meta = ask.params.node_meta();
+    let meta = request.params.node_meta();
     let shown = instances.iter().filter(|one| has_meta(&one.node, &meta));
     let shown: Vec<ServiceNodeJson> = shown.map(ServiceNodeJson::from).collect();
     let mut services: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for instance in listing::keep(&behind, &ask, shown).await? {
+    for instance in listing::apply_filter(&context, &request, shown).await? {
         let (name, tags) = instance.into_name_and_tags();
         let known = services.entry(name).or_default();
         known.extend(tags);
         known.sort_unstable();
         known.dedup();
     }
-    Ok(Reply::json(&ask.params, &services)?.with_freshness(&found, consistency))
+    Ok(Reply::json(&request.params, &services)?.with_freshness(&found, consistency))
 }
 
 /// The instances of a service.
-pub(in crate::http) fn service(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn service(context: Context, request: ApiRequest) -> Served {
     async move {
-        let (query, wanted) = instances(&ask)?;
+        let (query, wanted) = instances(&request)?;
         let shape = |answer| match answer {
             Answer::Instances(instances) => {
                 let instances = instances.iter().filter(|one| wanted.takes(one));
@@ -153,7 +160,7 @@ pub(in crate::http) fn service(behind: Behind, ask: Ask) -> Served {
             }
             _ => Err(Refusal::mismatch()),
         };
-        listing::list(behind, &ask, query, |one| &one.node, shape).await
+        listing::list(context, &request, query, |one| &one.node, shape).await
     }
     .boxed()
 }
@@ -176,66 +183,66 @@ impl Wanted {
 }
 
 /// The query for the service in the path, and the filters for its instances.
-pub(in crate::http) fn instances(ask: &Ask) -> Result<(Query, Wanted), Refusal> {
-    if ask.rest.is_empty() {
+pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Wanted), Refusal> {
+    if request.rest.is_empty() {
         return Err(Refusal::bad("Missing service name"));
     }
-    let tags = ask.params.values("tag").filter(|tag| !tag.is_empty());
+    let tags = request.params.values("tag").filter(|tag| !tag.is_empty());
     let wanted = Wanted {
         tags: tags.map(str::to_owned).collect(),
-        node_meta: ask.params.node_meta(),
+        node_meta: request.params.node_meta(),
     };
     let query = Query::Instances {
-        service: Some(ask.rest.clone()),
+        service: Some(request.rest.clone()),
     };
     Ok((query, wanted))
 }
 
 /// A node with its services by id; null if it does not exist.
-pub(in crate::http) fn node(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
     async move {
-        let query = node_query(&ask)?;
+        let query = node_query(&request)?;
         let shape = |answer| match answer {
             Answer::NodeItems(items) => Ok(items.as_ref().map(NodeServicesJson::from)),
             _ => Err(Refusal::mismatch()),
         };
-        if ask.params.filled("filter").is_none() {
-            return listing::answer(behind, &ask, query, shape).await;
+        if request.params.non_empty("filter").is_none() {
+            return listing::answer(context, &request, query, shape).await;
         }
-        let (node, services, found) = services_of_node(&behind, &ask, query).await?;
+        let (node, services, found) = services_of_node(&context, &request, query).await?;
         let by_id = services.into_iter().map(|one| (one.id.clone(), one));
         let services: BTreeMap<String, NodeServiceJson> = by_id.collect();
         let shown = node.map(|node| NodeServicesJson {
             node: Some(node),
             services,
         });
-        found.reply(&ask, &shown)
+        found.reply(&request, &shown)
     }
     .boxed()
 }
 
 /// A node with a list of its services.
-pub(in crate::http) fn node_services(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn node_services(context: Context, request: ApiRequest) -> Served {
     async move {
-        let query = node_query(&ask)?;
-        let (node, services, found) = services_of_node(&behind, &ask, query).await?;
-        found.reply(&ask, &NodeServicesJson { node, services })
+        let query = node_query(&request)?;
+        let (node, services, found) = services_of_node(&context, &request, query).await?;
+        found.reply(&request, &NodeServicesJson { node, services })
     }
     .boxed()
 }
 
-fn node_query(ask: &Ask) -> Result<Query, Refusal> {
-    if ask.rest.is_empty() {
+fn node_query(request: &ApiRequest) -> Result<Query, Refusal> {
+    if request.rest.is_empty() {
         return Err(Refusal::bad("Missing node name"));
     }
     Ok(Query::NodeItems {
-        node: ask.rest.clone(),
+        node: request.rest.clone(),
     })
 }
 
 async fn services_of_node(
-    behind: &Behind,
-    ask: &Ask,
+    context: &Context,
+    request: &ApiRequest,
     query: Query,
 ) -> Result<
     (
@@ -245,7 +252,7 @@ async fn services_of_node(
     ),
     Refusal,
 > {
-    let (answer, found) = listing::read(behind, ask, query).await?;
+    let (answer, found) = listing::read(context, request, query).await?;
     let Answer::NodeItems(items) = answer else {
         return Err(Refusal::mismatch());
     };
@@ -253,6 +260,6 @@ async fn services_of_node(
         return Ok((None, Vec::new(), found));
     };
     let services = items.services.iter().map(NodeServiceJson::from).collect();
-    let services = listing::keep(behind, ask, services).await?;
+    let services = listing::apply_filter(context, request, services).await?;
     Ok((Some((&items.node).into()), services, found))
 }

@@ -5,10 +5,10 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::write;
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::state::{Answer, Command, Query};
 use crate::types::{Coordinate, MemberStatus, Real};
 
@@ -74,23 +74,23 @@ impl From<(String, Coordinate)> for NodeCoordinateJson {
 }
 
 /// This agent's coordinate, for the `Coord` field of `/v1/agent/self`.
-pub(super) fn own(behind: &Behind) -> Option<serde_json::Value> {
-    serde_json::to_value(CoordinateJson::from(behind.node.coordinate()?)).ok()
+pub(super) fn own(context: &Context) -> Option<serde_json::Value> {
+    serde_json::to_value(CoordinateJson::from(context.node.coordinate()?)).ok()
 }
 
-fn check_enabled(behind: &Behind) -> Result<(), Refusal> {
-    let own = behind.node.coordinate();
+fn check_enabled(context: &Context) -> Result<(), Refusal> {
+    let own = context.node.coordinate();
     own.map(drop).ok_or_else(Refusal::no_coordinates)
 }
 
 /// Lists server coordinates by datacenter. Only the local datacenter exists, so LAN coordinates are
 /// returned in place of WAN coordinates.
-pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn datacenters(context: Context, request: ApiRequest) -> Served {
     async move {
-        check_enabled(&behind)?;
-        let stored = listing::coordinates(&behind).await?;
-        let datacenter = behind.own.datacenter.clone();
-        let members = behind.node.members();
+        check_enabled(&context)?;
+        let stored = listing::coordinates(&context).await?;
+        let datacenter = context.own.datacenter.clone();
+        let members = context.node.members();
         let servers = members
             .iter()
             .filter(|it| it.says.server().is_some() && it.status != MemberStatus::Left);
@@ -107,26 +107,30 @@ pub(in crate::http) fn datacenters(behind: Behind, ask: Ask) -> Served {
             "AreaID": "wan",
             "Coordinates": coordinates,
         }]);
-        Reply::json(&ask.params, &shown)
+        Reply::json(&request.params, &shown)
     }
     .boxed()
 }
 
 /// The coordinates of all nodes that have one.
-pub(in crate::http) fn nodes(behind: Behind, ask: Ask) -> Served {
-    list(behind, ask, None).boxed()
+pub(in crate::http) fn nodes(context: Context, request: ApiRequest) -> Served {
+    list(context, request, None).boxed()
 }
 
 /// The coordinate of the node in the path; 404 if it has none.
-pub(in crate::http) fn node(behind: Behind, ask: Ask) -> Served {
-    let node = ask.rest.clone();
-    list(behind, ask, Some(node)).boxed()
+pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
+    let node = request.rest.clone();
+    list(context, request, Some(node)).boxed()
 }
 
-async fn list(behind: Behind, ask: Ask, node: Option<String>) -> Result<Reply, Refusal> {
-    check_enabled(&behind)?;
+async fn list(
+    context: Context,
+    request: ApiRequest,
+    node: Option<String>,
+) -> Result<Reply, Refusal> {
+    check_enabled(&context)?;
     let is_one = node.is_some();
-    let (answer, found) = listing::read(&behind, &ask, Query::Coordinates { node }).await?;
+    let (answer, found) = listing::read(&context, &request, Query::Coordinates { node }).await?;
     let Answer::Coordinates(coordinates) = answer else {
         return Err(Refusal::mismatch());
     };
@@ -135,14 +139,14 @@ async fn list(behind: Behind, ask: Ask, node: Option<String>) -> Result<Reply, R
     }
     let coordinates = coordinates.into_iter();
     let coordinates: Vec<NodeCoordinateJson> = coordinates.map(NodeCoordinateJson::from).collect();
-    found.reply(&ask, &coordinates)
+    found.reply(&request, &coordinates)
 }
 
 /// Writes the coordinate of a node.
-pub(in crate::http) fn update(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn update(context: Context, request: ApiRequest) -> Served {
     async move {
-        check_enabled(&behind)?;
-        let mut body = ask.into_object().await?;
+        check_enabled(&context)?;
+        let mut body = request.into_object().await?;
         let node = body.text("Node")?;
         let given = body.take("Coord").unwrap_or_default();
         let given: CoordinateJson =
@@ -151,7 +155,7 @@ pub(in crate::http) fn update(behind: Behind, ask: Ask) -> Served {
             return Err(Refusal::failed("incompatible coordinate dimensionality"));
         }
         let coordinate = Coordinate::from(&given);
-        write(&behind, Command::SetCoordinates(vec![(node, coordinate)])).await?;
+        write(&context, Command::SetCoordinates(vec![(node, coordinate)])).await?;
         Ok(Reply::empty())
     }
     .boxed()

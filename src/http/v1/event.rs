@@ -12,10 +12,10 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::node::Read;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::{Ask, Bound};
+use crate::http::request::{ApiRequest, BodyLimit};
 use crate::state::{Answer, Command, Query, UserEvent};
 use crate::types::{EventId, Service};
 
@@ -60,17 +60,17 @@ impl EventJson {
 
 /// Sends an event.
 pub(in crate::http) fn fire(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        if ask.rest.is_empty() {
+        if request.rest.is_empty() {
             return Err(Refusal::bad("Missing name"));
         }
-        let filter = |name: &str| ask.params.value(name).unwrap_or_default().to_owned();
+        let filter = |name: &str| request.params.value(name).unwrap_or_default().to_owned();
         let mut event = UserEvent {
             id: EventId::random(rand::random()),
-            name: ask.rest.clone(),
+            name: request.rest.clone(),
             payload: bytes::Bytes::new(),
             node_filter: filter("node"),
             service_filter: filter("service"),
@@ -85,15 +85,15 @@ pub(in crate::http) fn fire(
             pattern(&filter(name))
                 .map_err(|error| Refusal::failed(format!("Invalid {name} filter: {error}")))?;
         }
-        let params = ask.params.clone();
-        event.payload = ask.into_value(Bound::USUAL).await?;
+        let params = request.params.clone();
+        event.payload = request.into_bytes(BodyLimit::DEFAULT).await?;
         if event.payload.len() > PAYLOAD_BYTES_MAX {
             let len = event.payload.len();
             return Err(Refusal::too_many(format!(
                 "The payload of an event has at most {PAYLOAD_BYTES_MAX} bytes, this one has {len}"
             )));
         }
-        write(&behind, Command::FireEvent(event.clone())).await?;
+        write(&context, Command::FireEvent(event.clone())).await?;
         Reply::json(&params, &EventJson::new(0, &event))
     }
     .boxed()
@@ -103,26 +103,26 @@ pub(in crate::http) fn fire(
 /// response index is derived from the id of the newest event. A blocking query returns when that
 /// index changes.
 pub(in crate::http) fn list(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let asked = ask.params.read(Query::Events, ask.draw)?;
+        let asked = request.params.read(Query::Events, request.random)?;
         let known = asked.min_index;
-        let name = ask.params.filled("name");
+        let name = request.params.non_empty("name");
         let mut read = Read {
             min_index: None,
             ..asked.clone()
         };
-        let (node, until) = (behind.own.name.clone(), Instant::now() + asked.wait);
+        let (node, until) = (context.own.name.clone(), Instant::now() + asked.wait);
         loop {
             let waited_at = read.min_index;
-            let found = behind.read(read).await?;
+            let found = context.read(read).await?;
             let Answer::Events(mut events) = found.answer else {
                 return Err(Refusal::mismatch());
             };
             events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
-            let services = behind.services()?.services();
+            let services = context.services()?.services();
             events.retain(|(_, event)| is_for(event, node.as_str(), &services));
             let index = events.last().map_or(1, |(_, event)| index(event.id));
             let wait = until.saturating_duration_since(Instant::now());
@@ -130,7 +130,7 @@ pub(in crate::http) fn list(
                 let events = events.iter();
                 let events = events.map(|(index, event)| EventJson::new(*index, event));
                 let events: Vec<EventJson> = events.collect();
-                return Ok(Reply::json(&ask.params, &events)?.with_index(index));
+                return Ok(Reply::json(&request.params, &events)?.with_index(index));
             }
             read = Read {
                 min_index: Some(found.index),

@@ -6,14 +6,14 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 
 /// Memory, processors and operating system. Unknown values are null.
 pub(in crate::http) fn host(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         let shown = json!({
@@ -21,10 +21,10 @@ pub(in crate::http) fn host(
             "CPU": processors(),
             "Host": system(),
             "Disk": null,
-            "CollectionTime": behind.node.now_ms().saturating_mul(1_000_000),
+            "CollectionTime": context.node.now_ms().saturating_mul(1_000_000),
             "Errors": null,
         });
-        Reply::json(&ask.params, &shown)
+        Reply::json(&request.params, &shown)
     }
     .boxed()
 }

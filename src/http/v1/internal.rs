@@ -5,10 +5,10 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::state::{Answer, Query, ServiceSummary};
 use crate::types::Health;
 
@@ -44,11 +44,11 @@ struct NodeJson {
 }
 
 /// Every service, with the number of its instances in each state.
-pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn services(context: Context, request: ApiRequest) -> Served {
     async move {
-        let datacenter = behind.own.datacenter.to_string();
+        let datacenter = context.own.datacenter.to_string();
         let query = Query::Services {
-            node_meta: ask.params.node_meta(),
+            node_meta: request.params.node_meta(),
         };
         let shape = |answer| match answer {
             Answer::Services(services) => {
@@ -58,7 +58,7 @@ pub(in crate::http) fn services(behind: Behind, ask: Ask) -> Served {
             }
             _ => Err(Refusal::mismatch()),
         };
-        listing::answer(behind, &ask, query, shape).await
+        listing::answer(context, &request, query, shape).await
     }
     .boxed()
 }
@@ -79,15 +79,15 @@ fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
 }
 
 /// One node; 404 if it does not exist.
-pub(in crate::http) fn node(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
     async move {
-        if ask.rest.is_empty() {
+        if request.rest.is_empty() {
             return Err(Refusal::bad("Missing node name"));
         }
         let query = Query::NodeItems {
-            node: ask.rest.clone(),
+            node: request.rest.clone(),
         };
-        let (answer, found) = listing::read(&behind, &ask, query).await?;
+        let (answer, found) = listing::read(&context, &request, query).await?;
         match answer {
             Answer::NodeItems(Some(items)) => {
                 let shown = NodeJson {
@@ -95,7 +95,7 @@ pub(in crate::http) fn node(behind: Behind, ask: Ask) -> Served {
                     services: items.services.iter().map(Into::into).collect(),
                     checks: items.checks.iter().map(Into::into).collect(),
                 };
-                found.reply(&ask, &shown)
+                found.reply(&request, &shown)
             }
             Answer::NodeItems(None) => Ok(Reply::nothing()),
             _ => Err(Refusal::mismatch()),

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{GossipKey, parse_switch};
 use crate::gossip::{Key, KeyChange, MemberKeys};
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 
 /// The keys of one gossip pool, in base64, with the number of members that have each.
 #[derive(Default, Serialize, Deserialize)]
@@ -29,26 +29,26 @@ pub(crate) struct KeyringJson {
 }
 
 pub(in crate::http) fn serve(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let is_local = check_params(&ask)?;
-        let change = match ask.method {
+        let is_local = check_params(&request)?;
+        let change = match request.method {
             Method::POST => KeyChange::Install,
             Method::PUT => KeyChange::Use,
             Method::DELETE => KeyChange::Remove,
             _ => {
-                let members = operate(&behind, None).await?;
+                let members = operate(&context, None).await?;
                 let wan = (!is_local).then(|| pool(&members, true));
                 let pools: Vec<_> = wan.into_iter().chain([pool(&members, false)]).collect();
-                return Reply::json(&ask.params, &pools);
+                return Reply::json(&request.params, &pools);
             }
         };
-        let key = GossipKey::parse(&ask.into_object().await?.text("Key")?);
+        let key = GossipKey::parse(&request.into_object().await?.text("Key")?);
         let key = key.map_err(|why| Refusal::bad(format!("Key {why}")))?;
         let key = Key::new(key.as_bytes()).map_err(|error| Refusal::decode(&error))?;
-        operate(&behind, Some(change(key))).await?;
+        operate(&context, Some(change(key))).await?;
         Ok(Reply::empty())
     }
     .boxed()
@@ -56,15 +56,15 @@ pub(in crate::http) fn serve(
 
 /// Checks the parameters and returns the value of `local-only`. `relay-factor` has no effect,
 /// because members answer over TCP.
-fn check_params(ask: &Ask) -> Result<bool, Refusal> {
-    let relay = ask.params.filled("relay-factor").unwrap_or("0");
+fn check_params(request: &ApiRequest) -> Result<bool, Refusal> {
+    let relay = request.params.non_empty("relay-factor").unwrap_or("0");
     if !matches!(relay.parse(), Ok(0..=5_u8)) {
         let text = "Invalid relay-factor: Relay factor must be in range: [0, 5]";
         return Err(Refusal::bad(text));
     }
-    let text = match parse_switch(ask.params.filled("local-only").unwrap_or("false")) {
+    let text = match parse_switch(request.params.non_empty("local-only").unwrap_or("false")) {
         None => "Error parsing local-only: write true or false",
-        Some(true) if ask.method != Method::GET => {
+        Some(true) if request.method != Method::GET => {
             "Invalid use of local-only: local-only can only be set for list requests"
         }
         Some(is_local) => return Ok(is_local),
@@ -74,8 +74,8 @@ fn check_params(ask: &Ask) -> Result<bool, Refusal> {
 
 /// Applies a key change on all members, or lists their keys if `change` is `None`. The error has
 /// one line per member that failed.
-async fn operate(behind: &Behind, change: Option<KeyChange>) -> Result<Vec<MemberKeys>, Refusal> {
-    let members = behind.node.keyring(change).await;
+async fn operate(context: &Context, change: Option<KeyChange>) -> Result<Vec<MemberKeys>, Refusal> {
+    let members = context.node.keyring(change).await;
     let Some(first) = members.first() else {
         return Err(Refusal::failed("this agent knows no live members"));
     };

@@ -6,56 +6,58 @@ use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::node::{Consistency, Found};
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::{Ask, Bound, Params};
+use crate::http::request::{ApiRequest, BodyLimit, Params};
 use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, LockedEntry, Query};
 use crate::types::SessionId;
 
 /// Handles GET, PUT and DELETE of a key.
 pub(in crate::http) fn serve(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    if ask.method == Method::PUT {
-        put(behind, ask).boxed()
-    } else if ask.method == Method::DELETE {
-        delete(behind, ask).boxed()
+    if request.method == Method::PUT {
+        put(context, request).boxed()
+    } else if request.method == Method::DELETE {
+        delete(context, request).boxed()
     } else {
-        async move { get(&behind, &ask).await }.boxed()
+        async move { get(&context, &request).await }.boxed()
     }
 }
 
-async fn get(behind: &Behind, ask: &Ask) -> Result<Reply, Refusal> {
-    let query = question(ask)?;
-    let read = ask.params.read(query, ask.draw)?;
+async fn get(context: &Context, request: &ApiRequest) -> Result<Reply, Refusal> {
+    let query = query_of(request)?;
+    let read = request.params.read(query, request.random)?;
     let consistency = read.consistency;
-    let max_stale = ask.params.max_stale()?;
-    let found = behind.read_within(read, max_stale).await?;
-    let is_root = ask.rest.is_empty();
-    answer(found, consistency, &ask.params, is_root)
+    let max_stale = request.params.max_stale()?;
+    let found = context.read_with_max_stale(read, max_stale).await?;
+    let is_root = request.rest.is_empty();
+    answer(found, consistency, &request.params, is_root)
 }
 
 /// Builds the query for a GET request: key names with `?keys`, all entries under the prefix with
 /// `?recurse`, otherwise one key.
-fn question(ask: &Ask) -> Result<Query, Refusal> {
-    let key = ask.rest.clone();
-    if ask.params.has("keys") {
+fn query_of(request: &ApiRequest) -> Result<Query, Refusal> {
+    let key = request.rest.clone();
+    if request.params.has("keys") {
         // Consul still accepts the misspelling `seperator` from its early versions.
-        let separator = ask.params.value("separator");
-        let separator = separator.or_else(|| ask.params.value("seperator"));
+        let separator = request.params.value("separator");
+        let separator = separator.or_else(|| request.params.value("seperator"));
         let separator = separator.filter(|text| !text.is_empty());
         return Ok(Query::KvKeys {
             prefix: key,
             separator: separator.map(str::to_owned),
         });
     }
-    if ask.params.recurses() {
+    if request.params.recurses() {
         return Ok(Query::Tree { prefix: key });
     }
-    Ok(Query::Key { key: named(key)? })
+    Ok(Query::Key {
+        key: require_key(key)?,
+    })
 }
 
 /// Builds the response to a GET request. An empty result is a 404 without a body, except that
@@ -85,14 +87,14 @@ fn list(params: &Params, entries: impl Iterator<Item = LockedEntry>) -> Result<R
     Reply::json(params, &entries)
 }
 
-async fn put(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
-    let key = named(ask.rest.clone())?;
-    let cas = ask.params.number("cas")?;
-    let flags = ask.params.number("flags")?.unwrap_or(0);
-    let lock = lock(&ask.params)?;
-    let params = ask.params.clone();
-    let bound = Bound::of_value(behind.rules.config.max_value_bytes);
-    let value = ask.into_value(bound).await?;
+async fn put(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+    let key = require_key(request.rest.clone())?;
+    let cas = request.params.number("cas")?;
+    let flags = request.params.number("flags")?.unwrap_or(0);
+    let lock = lock(&request.params)?;
+    let params = request.params.clone();
+    let limit = BodyLimit::kv_value(context.rules.config.max_value_bytes);
+    let value = request.into_bytes(limit).await?;
     let command = match lock {
         Some((session, is_release)) => Command::KvLock {
             key,
@@ -108,7 +110,7 @@ async fn put(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
             cas,
         },
     };
-    write(behind, command, &params).await
+    write(context, command, &params).await
 }
 
 /// The session that acquires or releases the lock, and whether it releases it.
@@ -134,33 +136,35 @@ fn lock(params: &Params) -> Result<Option<Lock>, Refusal> {
     Ok(Some((session, name == "release")))
 }
 
-async fn delete(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
-    let is_tree = ask.params.recurses();
-    if is_tree && ask.params.has("cas") {
-        let text = format!("Conflicting flags: {}", ask.params.sorted());
+async fn delete(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+    let is_tree = request.params.recurses();
+    if is_tree && request.params.has("cas") {
+        let text = format!("Conflicting flags: {}", request.params.sorted());
         return Err(Refusal::bad(text));
     }
     let command = if is_tree {
-        Command::KvDeleteTree { prefix: ask.rest }
+        Command::KvDeleteTree {
+            prefix: request.rest,
+        }
     } else {
         Command::KvDelete {
-            cas: ask.params.number("cas")?,
-            key: named(ask.rest)?,
+            cas: request.params.number("cas")?,
+            key: require_key(request.rest)?,
         }
     };
-    write(behind, command, &ask.params).await
+    write(context, command, &request.params).await
 }
 
 /// Applies the command. Responds with `false` if its CAS or lock condition failed, otherwise
 /// `true`.
-async fn write(behind: Behind, command: Command, params: &Params) -> Result<Reply, Refusal> {
-    match behind.node.apply(command).await? {
+async fn write(context: Context, command: Command, params: &Params) -> Result<Reply, Refusal> {
+    match context.node.apply(command).await? {
         Applied::Refused(text) => Err(Refusal::failed(text)),
         applied => Reply::json(params, &(applied == Applied::Done)),
     }
 }
 
-fn named(key: String) -> Result<String, Refusal> {
+fn require_key(key: String) -> Result<String, Refusal> {
     if key.is_empty() {
         return Err(Refusal::bad("Missing key name"));
     }

@@ -8,15 +8,15 @@ use futures_util::future::BoxFuture;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SerialNumber};
 use serde_json::{Value, json};
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 
 /// Lists the service mesh root certificates. Clients block until a root exists, so a placeholder is
 /// generated on the first request. Its key is discarded, and nothing is signed with it.
 pub(in crate::http) fn roots(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         static ROOT: OnceLock<Value> = OnceLock::new();
@@ -26,14 +26,14 @@ pub(in crate::http) fn roots(
             let root = root().map_err(|error| Refusal::failed(error.to_string()))?;
             ROOT.get_or_init(|| root).clone()
         };
-        let cluster = behind.node.own().says.cluster.unwrap_or_default();
+        let cluster = context.node.own().says.cluster.unwrap_or_default();
         let id = made.get("ID").cloned();
         let shown = json!({
             "ActiveRootID": id,
             "TrustDomain": format!("{cluster}.consul"),
             "Roots": [made],
         });
-        Ok(Reply::json(&ask.params, &shown)?.with_index(1))
+        Ok(Reply::json(&request.params, &shown)?.with_index(1))
     }
     .boxed()
 }
@@ -76,8 +76,8 @@ fn root() -> Result<Value, rcgen::Error> {
 
 /// The response of all ACL endpoints.
 pub(in crate::http) fn no_acls(
-    _behind: Behind,
-    _ask: Ask,
+    _context: Context,
+    _request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async { Err(Refusal::no_acls()) }.boxed()
 }

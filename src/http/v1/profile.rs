@@ -10,9 +10,9 @@ use std::{fs, io};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;
@@ -23,22 +23,22 @@ type Sample = (String, u64);
 
 /// Serves the profile that the path names.
 pub(in crate::http) fn serve(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        if !behind.node.http().enable_debug {
+        if !context.node.http().enable_debug {
             return Err(Refusal::not_found("Profiles need enable_debug = true"));
         }
         let unreadable = |error| Refusal::failed(format!("cannot read /proc/self: {error}"));
-        let profile = match ask.rest.as_str() {
+        let profile = match request.rest.as_str() {
             "profile" => {
-                let seconds = ask.params.number("seconds")?.unwrap_or(30);
+                let seconds = request.params.number("seconds")?.unwrap_or(30);
                 if seconds > SECONDS_MAX {
                     return Err(Refusal::bad(format!("seconds is at most {SECONDS_MAX}")));
                 }
                 let before = threads().map_err(unreadable)?;
-                behind
+                context
                     .unless_stopping(tokio::time::sleep(Duration::from_secs(seconds)))
                     .await?;
                 let after = threads().map_err(unreadable)?;

@@ -14,10 +14,10 @@ use tracing::info;
 
 use super::catalog::write;
 use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::node::Found;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::state::{Answer, Command, RestoreStep};
 
 /// Number of snapshot bytes per raft log entry during a restore. This equals the default size limit
@@ -29,19 +29,19 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
 pub(in crate::http) fn serve(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    if ask.method == Method::PUT {
-        restore(behind, ask).boxed()
+    if request.method == Method::PUT {
+        restore(context, request).boxed()
     } else {
-        save(behind, ask).boxed()
+        save(context, request).boxed()
     }
 }
 
-async fn save(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
-    let consistency = ask.params.consistency()?;
-    let (saved, chunks) = behind.node.save_snapshot(consistency).await?;
+async fn save(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+    let consistency = request.params.consistency()?;
+    let (saved, chunks) = context.node.save_snapshot(consistency).await?;
     let found = Found {
         answer: Answer::Keys(Vec::new()),
         index: saved.index,
@@ -52,10 +52,10 @@ async fn save(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
     Ok(reply.with_freshness(&found, consistency))
 }
 
-async fn restore(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
+async fn restore(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
     // An archive is held in memory, so only one restore runs at a time.
-    let turn = Arc::clone(&behind.restoring).lock_owned().await;
-    let compressed = receive(ask.into_body()).await?;
+    let turn = Arc::clone(&context.restoring).lock_owned().await;
+    let compressed = receive(request.into_body()).await?;
     // Restore in a separate task, so that a client that disconnects leaves no partial upload on the
     // servers.
     let restoring = tokio::spawn(async move {
@@ -63,7 +63,7 @@ async fn restore(behind: Behind, ask: Ask) -> Result<Reply, Refusal> {
         let archive = verify(compressed).await;
         let archive = archive
             .map_err(|error| Refusal::failed(format!("failed to read snapshot file: {error}")))?;
-        replicate(&behind, archive.export.into()).await?;
+        replicate(&context, archive.export.into()).await?;
         info!(target: "agent", index = archive.meta.index, "restored snapshot");
         Ok(Reply::empty())
     });
@@ -95,20 +95,20 @@ async fn verify(compressed: Vec<u8>) -> io::Result<Archive> {
     reading.await?
 }
 
-async fn replicate(behind: &Behind, mut export: Bytes) -> Result<(), Refusal> {
+async fn replicate(context: &Context, mut export: Bytes) -> Result<(), Refusal> {
     let id = rand::random();
-    let step = |step| write(behind, Command::Restore { id, step });
+    let step = |step| write(context, Command::Restore { id, step });
     step(RestoreStep::Begin).await?;
     while !export.is_empty() {
         let chunk = export.split_to(CHUNK_BYTES.min(export.len()));
         if let Err(refusal) = step(RestoreStep::Chunk(chunk)).await {
             // If this fails too, the next restore discards the upload.
             drop(step(RestoreStep::Abort).await);
-            return Err(refusal.within("nothing was restored"));
+            return Err(refusal.with_prefix("nothing was restored"));
         }
     }
     step(RestoreStep::Commit).await?;
-    if let Some(services) = behind.node.services() {
+    if let Some(services) = context.node.services() {
         services.look_again();
     }
     Ok(())

@@ -6,32 +6,32 @@
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::why::Report;
 
 /// The leader's address as a JSON string, which is empty if there is no leader.
 pub(in crate::http) fn leader(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let leader = behind.node.leader().await?;
+        let leader = context.node.leader().await?;
         let leader = leader.map_or_else(String::new, |addr| addr.to_string());
-        Reply::json(&ask.params, &leader)
+        Reply::json(&request.params, &leader)
     }
     .boxed()
 }
 
 /// The peers' addresses; null before there is a cluster.
 pub(in crate::http) fn peers(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let peers = behind.node.peers().await?;
-        Reply::json(&ask.params, &(!peers.is_empty()).then_some(peers))
+        let peers = context.node.peers().await?;
+        Reply::json(&request.params, &(!peers.is_empty()).then_some(peers))
     }
     .boxed()
 }
@@ -39,31 +39,34 @@ pub(in crate::http) fn peers(
 /// Liveness probe: whether the agent's main loop is running. It ignores the state of the cluster,
 /// so that a service manager doesn't restart an agent that is merely waiting for its peers.
 pub(in crate::http) fn live(
-    behind: Behind,
-    _ask: Ask,
+    context: Context,
+    _request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    probe(behind, |report| report.is_live)
+    probe(context, |report| report.is_live)
 }
 
 /// Whether the agent serves requests.
 pub(in crate::http) fn ready(
-    behind: Behind,
-    _ask: Ask,
+    context: Context,
+    _request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    probe(behind, Report::is_ready)
+    probe(context, Report::is_ready)
 }
 
 /// Whether the agent is in a cluster, with or without a leader.
 pub(in crate::http) fn formed(
-    behind: Behind,
-    _ask: Ask,
+    context: Context,
+    _request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    probe(behind, |report| report.is_formed)
+    probe(context, |report| report.is_formed)
 }
 
-fn probe(behind: Behind, is_so: fn(&Report) -> bool) -> BoxFuture<'static, Result<Reply, Refusal>> {
+fn probe(
+    context: Context,
+    is_so: fn(&Report) -> bool,
+) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let report = behind.node.why();
+        let report = context.node.why();
         Ok(Reply::probe(is_so(&report), format!("{}\n", report.line())))
     }
     .boxed()

@@ -7,10 +7,10 @@ use axum::body::Body;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::metrics::Metrics;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::telemetry::series::until_next_interval;
 use crate::telemetry::{Format, Monitor};
 
@@ -18,41 +18,41 @@ type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
 /// Returns the metrics as JSON, or in Prometheus' text format if `?format=prometheus` or the
 /// `Accept` header requests it.
-pub(in crate::http) fn metrics(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn metrics(context: Context, request: ApiRequest) -> Served {
     async move {
-        let metrics = Metrics::of(&*behind.node);
-        let accept = ask.accept.as_deref();
+        let metrics = Metrics::of(&*context.node);
+        let accept = request.accept.as_deref();
         let is_scraper = accept.is_some_and(|types| {
             types.contains("application/openmetrics-text") || types.contains("version=0.0.4")
         });
-        if is_scraper || ask.params.value("format") == Some("prometheus") {
+        if is_scraper || request.params.value("format") == Some("prometheus") {
             return Ok(Reply::prometheus(metrics.prometheus()));
         }
-        Reply::json(&ask.params, &metrics.json(behind.node.now_ms()))
+        Reply::json(&request.params, &metrics.json(context.node.now_ms()))
     }
     .boxed()
 }
 
 /// Streams the metrics as JSON lines: one immediately, then one per aggregation interval.
-pub(in crate::http) fn metrics_stream(behind: Behind, _ask: Ask) -> Served {
+pub(in crate::http) fn metrics_stream(context: Context, _request: ApiRequest) -> Served {
     async move {
-        let start = (std::sync::Arc::clone(&behind.node), Duration::ZERO);
+        let start = (std::sync::Arc::clone(&context.node), Duration::ZERO);
         let lines = stream::unfold(start, |(node, pause)| async move {
             tokio::time::sleep(pause).await;
             let line = format!("{}\n", Metrics::of(&*node).json(node.now_ms()));
             Some((line, (node, until_next_interval())))
         });
-        Ok(Reply::stream("application/json", endless(behind, lines)))
+        Ok(Reply::stream("application/json", endless(context, lines)))
     }
     .boxed()
 }
 
 /// Streams new log lines at `?loglevel`, formatted as JSON if `?logjson` is set.
-pub(in crate::http) fn monitor(behind: Behind, ask: Ask) -> Served {
+pub(in crate::http) fn monitor(context: Context, request: ApiRequest) -> Served {
     async move {
-        let level = ask.params.filled("loglevel").unwrap_or("info");
+        let level = request.params.non_empty("loglevel").unwrap_or("info");
         let unknown = |_error| Refusal::bad(format!("Unknown log level: {level}"));
-        let format = if ask.params.has("logjson") {
+        let format = if request.params.has("logjson") {
             Format::Json
         } else {
             Format::Text
@@ -62,13 +62,13 @@ pub(in crate::http) fn monitor(behind: Behind, ask: Ask) -> Served {
         let lines = stream::unfold(monitor, |mut monitor| async move {
             Some((monitor.next().await?, monitor))
         });
-        Ok(Reply::stream("text/plain", endless(behind, lines)))
+        Ok(Reply::stream("text/plain", endless(context, lines)))
     }
     .boxed()
 }
 
 /// A streaming body that ends at shutdown, so that a connected client cannot delay the shutdown.
-fn endless(behind: Behind, lines: impl Stream<Item = String> + Send + 'static) -> Body {
-    let stopped = async move { behind.unless_stopping(std::future::pending::<()>()).await };
+fn endless(context: Context, lines: impl Stream<Item = String> + Send + 'static) -> Body {
+    let stopped = async move { context.unless_stopping(std::future::pending::<()>()).await };
     Body::from_stream(lines.take_until(stopped).map(Ok::<_, Infallible>))
 }

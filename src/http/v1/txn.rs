@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use crate::http::catalog_body::{check_of, node_of, service_of};
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::{Ask, Bound, Params, parse_json};
+use crate::http::request::{ApiRequest, BodyLimit, Params, parse_json};
 use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
 use crate::types::{Loose, Service};
@@ -22,21 +22,21 @@ const OPS_MAX: usize = 128;
 
 /// Carries out the operations in the body.
 pub(in crate::http) fn serve(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let params = ask.params.clone();
-        let datacenter = behind.own.datacenter.clone();
-        let config = &behind.rules.config;
+        let params = request.params.clone();
+        let datacenter = context.own.datacenter.clone();
+        let config = &context.rules.config;
         // As in Consul, raising the size limit of a single value also raises the limit of a
         // transaction.
-        let bound = Bound {
+        let limit = BodyLimit {
             max: config.max_txn_bytes.max(config.max_value_bytes),
             setting: "txn_max_req_len",
         };
         let value_max = config.max_value_bytes;
-        let Value::Array(given) = parse_json(&ask.into_value(bound).await?)? else {
+        let Value::Array(given) = parse_json(&request.into_bytes(limit).await?)? else {
             return Err(Refusal::bad("Failed to parse body: a list is expected"));
         };
         if given.len() > OPS_MAX {
@@ -52,12 +52,14 @@ pub(in crate::http) fn serve(
         let ops = ops?;
         check_values(&ops, value_max)?;
         if !ops.iter().all(is_read) {
-            return reply(&params, behind.node.apply(Command::Txn(ops)).await?);
+            return reply(&params, context.node.apply(Command::Txn(ops)).await?);
         }
         let mut read = params.read(Query::Txn(ops), 0.0)?;
         read.min_index = None;
         let consistency = read.consistency;
-        let found = behind.read_within(read, params.max_stale()?).await?;
+        let found = context
+            .read_with_max_stale(read, params.max_stale()?)
+            .await?;
         let Answer::Txn(applied) = &found.answer else {
             return Err(Refusal::mismatch());
         };

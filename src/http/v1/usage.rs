@@ -6,10 +6,10 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 
-use crate::http::endpoint::Behind;
+use crate::http::endpoint::Context;
 use crate::http::listing;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Ask;
+use crate::http::request::ApiRequest;
 use crate::state::{Answer, Instance, Query};
 
 /// Kinds of services that belong to a service mesh.
@@ -35,14 +35,14 @@ struct UsageJson {
 
 /// Counts services and their instances.
 pub(in crate::http) fn usage(
-    behind: Behind,
-    ask: Ask,
+    context: Context,
+    request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
-        let datacenter = behind.own.datacenter.clone();
-        let mut read = ask.params.read(Query::Nodes, ask.draw)?;
+        let datacenter = context.own.datacenter.clone();
+        let mut read = request.params.read(Query::Nodes, request.random)?;
         read.min_index = None;
-        let Answer::Nodes(nodes) = behind.node.read(read).await?.answer else {
+        let Answer::Nodes(nodes) = context.node.read(read).await?.answer else {
             return Err(Refusal::mismatch());
         };
         let shape = |answer| match answer {
@@ -52,7 +52,7 @@ pub(in crate::http) fn usage(
             }
             _ => Err(Refusal::mismatch()),
         };
-        listing::answer(behind, &ask, Query::Instances { service: None }, shape).await
+        listing::answer(context, &request, Query::Instances { service: None }, shape).await
     }
     .boxed()
 }
