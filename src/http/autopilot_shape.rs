@@ -20,7 +20,7 @@ impl std::str::FromStr for GoDuration {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no duration; write it as 200ms, 10s or 1m30s");
+        let wrong = || format!("{text:?} is not a duration; write it as 200ms, 10s or 1m30s");
         duration::parse(text).map(Self).ok_or_else(wrong)
     }
 }
@@ -119,14 +119,16 @@ impl AutopilotConfigJson {
             let own = known.iter().find(|own| own.eq_ignore_ascii_case(&key));
             let Some(own) = own else {
                 let key: String = key.chars().take(KEY_SHOWN_MAX).collect();
-                return Err(format!("there is no key {key:?}; see what GET shows"));
+                return Err(format!(
+                    "unknown key {key:?}; a GET request lists the valid keys"
+                ));
             };
             if value.is_null() {
                 // Treat null like an omitted setting, which gets its default.
                 continue;
             }
             if taken.insert((*own).clone(), value).is_some() {
-                return Err(format!("the key {own:?} stands twice"));
+                return Err(format!("the key {own:?} appears twice"));
             }
         }
         serde_json::from_value(Value::Object(taken)).map_err(wrong)

@@ -138,7 +138,7 @@ async fn filtered<T: Serialize>(items: Vec<T>, text: &str) -> Result<Vec<T>, Ref
     let mut taken = Vec::new();
     for item in items {
         let shown = serde_json::to_value(&item)
-            .map_err(|error| Refusal::failed(format!("cannot write the answer: {error}")))?;
+            .map_err(|error| Refusal::failed(format!("cannot serialise the response: {error}")))?;
         if filter.takes(&shown).map_err(bad)? {
             taken.push(item);
         }

@@ -103,7 +103,7 @@ impl Refusal {
 
     /// 500: the state machine returned the wrong kind of result for the query.
     pub(super) fn mismatch() -> Self {
-        Self::failed("the state gave an answer to another question")
+        Self::failed("the result does not match the query")
     }
 
     /// 405. The caller adds the allowed methods.
@@ -247,7 +247,8 @@ impl Reply {
         } else {
             serde_json::to_writer(&mut body, value)
         };
-        written.map_err(|error| Refusal::failed(format!("cannot write the answer: {error}")))?;
+        written
+            .map_err(|error| Refusal::failed(format!("cannot serialise the response: {error}")))?;
         Ok(Self {
             body: body.into(),
             headers: vec![(CONTENT_TYPE, JSON)],

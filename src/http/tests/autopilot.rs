@@ -68,13 +68,13 @@ async fn settings_that_make_no_sense_change_nothing() {
         (
             "",
             r#"{"LastContactThreshold":"soon"}"#,
-            "\"soon\" is no duration",
+            "\"soon\" is not a duration",
         ),
-        ("", r#"{"Foo":1}"#, "there is no key \"Foo\""),
+        ("", r#"{"Foo":1}"#, "unknown key \"Foo\""),
         (
             "",
             r#"{"MinQuorum":1,"minquorum":2}"#,
-            "the key \"MinQuorum\" stands twice",
+            "the key \"MinQuorum\" appears twice",
         ),
     ] {
         let seen = send(&served, &format!("PUT {CONFIGURATION}{condition}"), body).await;
