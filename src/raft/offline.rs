@@ -219,6 +219,7 @@ impl Data {
         let found = if snapshot_dir(dir).is_dir() {
             snapshot::look(&snapshot_dir(dir), scan.purged)?.0
         } else {
+            snapshot::check_covers_purged(&snapshot_dir(dir), None, scan.purged, &[])?;
             None
         };
         let start = found.map_or_else(Replay::default, |found| Replay {

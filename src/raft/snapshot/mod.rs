@@ -268,7 +268,7 @@ pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<ScanResult, Snap
 }
 
 /// Checks that the snapshot covers every entry purged from the log.
-fn check_covers_purged(
+pub(super) fn check_covers_purged(
     dir: &Path,
     found: Option<&Snapshot>,
     purged: Option<LogId>,

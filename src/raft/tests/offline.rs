@@ -5,6 +5,7 @@ use std::path::Path;
 use super::*;
 use crate::raft::log::Scan;
 use crate::raft::offline::{self, OfflineError, StoredPeer, Upto};
+use crate::raft::snapshot::SnapshotError;
 
 fn alone(number: u8) -> Vec<StoredPeer> {
     vec![StoredPeer {
@@ -186,4 +187,19 @@ async fn data_of_another_node_and_no_data_are_refused() {
     assert!(matches!(nothing, OfflineError::Nothing { .. }), "{nothing}");
     let none = offline::write_snapshot(&dir, id(1), &[], Upto::Last).unwrap_err();
     assert!(matches!(none, OfflineError::Refused { .. }), "{none}");
+}
+
+#[tokio::test]
+async fn a_purged_log_without_its_snapshot_directory_is_refused() {
+    let cluster = Cluster::on_disk();
+    stopped(&cluster, 1).await;
+    let dir = cluster.dir(id(1)).unwrap();
+    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap();
+    offline::drop_covered(&dir, id(1)).unwrap();
+    std::fs::remove_dir_all(dir.join("raft/snapshots")).unwrap();
+    let error = offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap_err();
+    assert!(
+        matches!(error, OfflineError::Snapshot(SnapshotError::Gap { .. })),
+        "{error}"
+    );
 }
