@@ -4,6 +4,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::lower;
+use super::changes::{Changes, Topic};
 use super::key::Key;
 use crate::types::Coordinate;
 
@@ -22,8 +23,9 @@ impl Coordinates {
         self.index = index;
     }
 
-    pub(super) fn forget(&mut self, index: u64, node: &Key) {
+    pub(super) fn forget(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         if self.rows.remove(node).is_some() {
+            changes.note(Topic::Coordinates);
             self.index = index;
         }
     }

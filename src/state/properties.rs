@@ -7,7 +7,9 @@ use proptest::prelude::*;
 
 use super::tests::{delete, delete_tree, lock, on_node, register, session, set};
 use super::*;
-use crate::types::{AutopilotConfig, Check, Health, NodeId, RaftId, Service, SessionId};
+use crate::types::{
+    AutopilotConfig, Check, Coordinate, Health, NodeId, RaftId, Service, SessionId,
+};
 
 /// A few keys and prefixes, some nested and some siblings.
 fn any_key() -> impl Strategy<Value = String> {
@@ -42,6 +44,9 @@ fn any_command() -> impl Strategy<Value = Command> {
             at_ms,
         })),
         1 => (0..3_u64).prop_map(set_autopilot),
+        3 => any_node().prop_map(|node| {
+            Command::SetCoordinates(vec![(node.to_owned(), Coordinate::initial())])
+        }),
         6 => any_catalog_command(),
         4 => any_lock_command(),
     ]
@@ -160,6 +165,7 @@ fn every_query() -> Vec<Query> {
             separator: Some("/".into()),
         },
         Query::CatalogNodes,
+        Query::Coordinates { node: None },
         Query::Services {
             node_meta: Vec::new(),
         },

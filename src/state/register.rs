@@ -182,7 +182,7 @@ impl State {
     /// Removes everything registered on a node, but not the node itself.
     pub(super) fn clear_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         self.tables.catalog.remove_node(index, node, changes);
-        self.tables.coordinates.forget(index, node);
+        self.tables.coordinates.forget(index, node, changes);
         let sessions = self.tables.sessions.of_node(node);
         let ids: Vec<SessionId> = sessions.iter().map(|entry| entry.session.id).collect();
         for id in ids {
