@@ -18,9 +18,9 @@ use crate::gossip::call::Call;
 use crate::gossip::wire::Record;
 use crate::types::{Announcement, ClusterId, NodeId};
 
-/// How long a held announcement is kept unless it is received again. Longer than it takes to detect
-/// a hung member (`Tuning::hung`), but short enough that a duplicate process that has stopped is
-/// not admitted later.
+/// How long a held announcement can be admitted unless it is received again. Longer than it takes
+/// to detect a hung member (`Tuning::hung`), but short enough that a duplicate process that has
+/// stopped is not admitted later.
 const CLAIM_TTL: Duration = Duration::from_secs(10);
 
 /// How long to wait for the probe of a member's previous address. Three times the probe's own
@@ -84,7 +84,8 @@ impl Claims {
         (now.saturating_duration_since(arrived) <= CLAIM_TTL).then_some(claim)
     }
 
-    /// The cluster ids in the held announcements.
+    /// The cluster ids in the held announcements. Expired ones count too: they still show that a
+    /// cluster exists, and forgetting that could let this agent bootstrap a second one.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = ClusterId> {
         self.waiting.values().filter_map(|(it, _)| it.says.cluster)
     }

@@ -208,11 +208,14 @@ impl Table {
     fn add_process(&mut self, record: Record) {
         // A live member's name is admitted with a new node id only at the same address, which means
         // that its data directory was wiped. Mark the old member down now, because waiting for the
-        // failure detector would keep the new member out for seconds.
-        let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
-        let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
-        for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
-            self.mark_down(&holder);
+        // failure detector would keep the new member out for seconds. A member that is down is
+        // admitted whatever its name, so its record says nothing about the name's current holder.
+        if record.state != State::Down {
+            let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
+            let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
+            for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
+                self.mark_down(&holder);
+            }
         }
         let identity = record.identity();
         let mut entry = Entry::new(record.says, record.renewal);

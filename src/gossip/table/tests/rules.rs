@@ -45,6 +45,23 @@ fn a_wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
 }
 
 #[test]
+fn a_down_record_does_not_affect_a_live_member_of_the_same_name() {
+    for port in [2, 3] {
+        let mut table = table();
+        table.apply_record(record("a", 3)).unwrap();
+        table.take_pending();
+        let mut old = record("a", 2);
+        old.state = State::Down;
+        old.says.gossip_addr = says("a", port).gossip_addr;
+        let only_old = [foca::Member::down(old.identity())];
+        table.apply_record(old).unwrap();
+        assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
+        assert_eq!(status(&table, 3), Some(MemberStatus::Alive));
+        assert_eq!(table.take_pending().feed, only_old);
+    }
+}
+
+#[test]
 fn an_agent_that_returns_to_a_name_that_was_given_away_is_a_reported_conflict() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
