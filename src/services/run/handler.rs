@@ -71,8 +71,12 @@ async fn send(
         ("Content-Type", "application/json".to_owned()),
         ("X-Consul-Index", index.to_string()),
     ];
-    let own = own.map(|(name, value)| (name.to_owned(), value));
-    request.headers = own.into_iter().chain(request.headers).collect();
+    for (name, value) in own {
+        let mut configured = request.headers.iter();
+        if !configured.any(|(other, _)| other.eq_ignore_ascii_case(name)) {
+            request.headers.push((name.to_owned(), value));
+        }
+    }
     request.body = answer.to_string();
     let tls = Connector::default();
     let told = timeout(within, http::run(&request, &tls, OUTPUT_MAX)).await;

@@ -86,11 +86,14 @@ async fn request(
         url.set_host(Some(name))
             .map_err(|_no_name| wrong("the server name"))?;
     }
+    let mut configured = HeaderMap::new();
     for (name, value) in &http.headers {
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_no_name| wrong("a header"))?;
         let value = HeaderValue::from_str(value).map_err(|_unprintable| wrong("a header"))?;
-        headers.insert(name, value);
+        configured.append(name, value);
     }
+    // This replaces the defaults of the same name.
+    headers.extend(configured);
     let client = builder.build().map_err(|error| cause(&error))?;
     let request = client.request(method, url).headers(headers);
     Ok(request.body(http.body.clone()))

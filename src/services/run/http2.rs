@@ -91,7 +91,7 @@ pub(super) async fn health(target: &str, with: Option<&ProbeTls>, tls: &Connecto
 }
 
 async fn open(address: &str, with: Option<&ProbeTls>, tls: &Connector) -> Result<Stream, String> {
-    let mut stream = dial(address, with, tls).await?;
+    let mut stream = dial(address, with, Some(b"h2"), tls).await?;
     let sent = stream.write_all(PREFACE).await;
     sent.map_err(|error| error.to_string())?;
     send(&mut stream, SETTINGS, 0, 0, &[]).await?;

@@ -7,17 +7,19 @@ use std::time::Duration;
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::time::timeout;
 
-use super::Outcome;
 use super::tls::{Connector, Stream};
+use super::{Outcome, SOCKET_TIMEOUT};
 use crate::definition::ProbeTls;
 
-/// Opens a TCP connection, with TLS if `with` is set.
+/// Opens a TCP connection, with TLS if `with` is set. `alpn` is the application protocol to offer;
+/// a server that doesn't speak it may end the handshake.
 ///
 /// # Errors
 /// The connection or handshake failed. Messages match Consul's, because users search for them.
 pub(super) async fn dial(
     address: &str,
     with: Option<&ProbeTls>,
+    alpn: Option<&[u8]>,
     connector: &Connector,
 ) -> Result<Stream, String> {
     let refused = |error: io::Error| format!("dial tcp {address}: {}", describe_error(&error));
@@ -25,7 +27,7 @@ pub(super) async fn dial(
     match with {
         None => Ok(Stream::Plain(stream)),
         Some(with) => {
-            let secured = connector.secure(stream, host_of(address), with).await;
+            let secured = connector.secure(stream, host_of(address), with, alpn).await;
             secured.map_err(|error| format!("tls: {error}"))
         }
     }
@@ -48,7 +50,7 @@ pub(super) fn describe_error(error: &io::Error) -> String {
 /// Passing if the connection can be opened.
 pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector) -> Outcome {
     let kind = if with.is_some() { "TCP+TLS" } else { "TCP" };
-    match dial(address, with, tls).await {
+    match dial(address, with, None, tls).await {
         Ok(_closed_at_once) => Outcome::passing(format!("{kind} connect {address}: Success")),
         Err(why) => Outcome::critical(why),
     }
@@ -57,8 +59,11 @@ pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector)
 /// Critical if the operating system reports that no process listens on the port. Many services
 /// don't answer an empty datagram, so no response means passing.
 pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
-    let silence = async {
-        let to = lookup_host(address).await?.next();
+    let probe = async {
+        // The wait for a refusal is usually too short for a name server that needs a retry.
+        let found = timeout(time_limit.max(SOCKET_TIMEOUT), lookup_host(address)).await;
+        let found = found.map_err(|_elapsed| io::Error::other("name resolution timed out"))?;
+        let to = found?.next();
         let to = to.ok_or_else(|| io::Error::other("no such host"))?;
         let own = if to.is_ipv4() {
             SocketAddr::from(([0_u8; 4], 0))
@@ -68,12 +73,12 @@ pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
         let socket = UdpSocket::bind(own).await?;
         socket.connect(to).await?;
         socket.send(&[]).await?;
-        socket.recv(&mut [0]).await
+        timeout(time_limit, socket.recv(&mut [0]))
+            .await
+            .unwrap_or(Ok(0))
     };
-    match timeout(time_limit, silence).await {
-        Ok(Err(error)) => {
-            Outcome::critical(format!("dial udp {address}: {}", describe_error(&error)))
-        }
-        Ok(Ok(_)) | Err(_) => Outcome::passing(format!("UDP connect {address}: Success")),
+    match probe.await {
+        Ok(_) => Outcome::passing(format!("UDP connect {address}: Success")),
+        Err(error) => Outcome::critical(format!("dial udp {address}: {}", describe_error(&error))),
     }
 }

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use futures_util::FutureExt as _;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, UdpSocket};
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::output::Tail;
 use super::tls::Connector;
 use super::*;
-use crate::definition::HttpProbe;
+use crate::definition::{HttpProbe, ProbeTls};
 
 /// Serves one connection with a fixed answer, and returns the address.
 async fn answering(answer: Vec<u8>) -> String {
@@ -87,6 +89,73 @@ async fn where_nobody_listens_a_check_is_critical_in_words_that_users_know() {
     );
 }
 
+#[tokio::test]
+async fn all_values_of_a_header_are_sent_and_replace_the_default() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let http = HttpProbe {
+        url: format!("http://{}/", listener.local_addr().unwrap()),
+        headers: ["a/b", "c/d"]
+            .map(|value| ("Accept".to_owned(), value.to_owned()))
+            .into(),
+        ..HttpProbe::default()
+    };
+    let server = async {
+        let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+        let mut values = Vec::new();
+        while let Some(line) = lines.next_line().await.unwrap().filter(|it| !it.is_empty()) {
+            values.extend(line.strip_prefix("accept: ").map(str::to_owned));
+        }
+        values
+    };
+    let tls = Connector::default();
+    let (values, _) = tokio::join!(server, http::run(&http, &tls, 100));
+    assert_eq!(values, ["a/b", "c/d"]);
+}
+
+#[tokio::test]
+async fn only_http2_checks_offer_an_application_protocol() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let offered = async || {
+        let (stream, _) = listener.accept().await.unwrap();
+        let acceptor = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
+        let handshake = acceptor.await.unwrap();
+        let hello = handshake.client_hello();
+        let protocols = hello.alpn().into_iter().flatten();
+        protocols.map(<[u8]>::to_vec).collect::<Vec<_>>()
+    };
+    let with = ProbeTls {
+        server_name: String::new(),
+        skips_verify: true,
+    };
+    let tls = Connector::default();
+    let (protocols, _) = tokio::join!(offered(), http2::ping(&address, Some(&with), &tls));
+    assert_eq!(protocols, [b"h2".to_vec()]);
+    let (protocols, _) = tokio::join!(offered(), socket::tcp(&address, Some(&with), &tls));
+    assert!(protocols.is_empty(), "{protocols:?}");
+}
+
+#[test]
+fn a_udp_check_is_critical_if_name_resolution_hangs() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime
+        .enable_all()
+        .start_paused(true)
+        .max_blocking_threads(1);
+    runtime.build().unwrap().block_on(async {
+        // Occupy the only thread on which names are resolved.
+        let (_release, released) = std::sync::mpsc::channel::<()>();
+        let _busy = tokio::task::spawn_blocking(move || released.recv());
+        let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("localhost:{}", server.local_addr().unwrap().port());
+        let mut check = Box::pin(socket::udp(&address, UDP_TIMEOUT));
+        assert_eq!(check.as_mut().now_or_never(), None);
+        tokio::time::advance(SOCKET_TIMEOUT * 2).await;
+        let expected = format!("dial udp {address}: name resolution timed out");
+        assert_eq!(check.await, Outcome::critical(expected));
+    });
+}
+
 fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
     let len = u8::try_from(payload.len()).unwrap();
     let head = [0, 0, len, kind, flags, 0, 0, 0, stream];
@@ -110,7 +179,7 @@ async fn a_server_of_grpc_says_how_it_is() {
         ),
         (body(&[]), Health::Critical, "serving status: UNKNOWN"),
         (over, Health::Critical, "holds no state"),
-        (frame(3, 0, 1, &[0; 4]), Health::Critical, "refused"),
+        (frame(3, 0, 1, &[0; 4]), Health::Critical, "reset"),
         (
             b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(),
             Health::Critical,

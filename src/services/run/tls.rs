@@ -60,6 +60,7 @@ impl Connector {
         stream: TcpStream,
         host: &str,
         with: &ProbeTls,
+        alpn: Option<&[u8]>,
     ) -> io::Result<Stream> {
         let name = if with.server_name.is_empty() {
             host
@@ -68,7 +69,7 @@ impl Connector {
         };
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         let mut config = self.config(with.skips_verify).map_err(io::Error::other)?;
-        config.alpn_protocols = vec![b"h2".to_vec()];
+        config.alpn_protocols = alpn.into_iter().map(<[u8]>::to_vec).collect();
         let connector = TlsConnector::from(Arc::new(config));
         let stream = connector.connect(name, stream).await?;
         Ok(Stream::Tls(Box::new(stream)))
