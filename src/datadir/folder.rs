@@ -2,6 +2,8 @@
 
 use std::io;
 
+use tracing::warn;
+
 use super::backend::Backend;
 use super::{DataDir, DataDirError, disk};
 
@@ -9,8 +11,8 @@ use super::{DataDir, DataDirError, disk};
 type NamedFile = (String, Vec<u8>);
 
 impl DataDir {
-    /// The names and contents of a directory's files, skipping oversized files and other kinds of
-    /// entry. Empty if the directory is missing or the storage is not a real directory.
+    /// The names and contents of a directory's regular files. Unreadable and oversized files are
+    /// logged and skipped. Empty if the directory is missing or the storage is not a real directory.
     ///
     /// # Errors
     ///
@@ -36,10 +38,9 @@ impl DataDir {
             if !entry.file_type().map_err(failed)?.is_file() {
                 continue;
             }
-            if let (Ok(name), Ok(Some(bytes))) =
-                (entry.file_name().into_string(), disk::read(&entry.path()))
-            {
-                files.push((name, bytes));
+            match disk::read(&entry.path()) {
+                Ok(bytes) => files.extend(entry.file_name().into_string().ok().zip(bytes)),
+                Err(error) => warn!(target: "agent", ?error, "skipping unreadable file"),
             }
         }
         Ok(files)
@@ -50,7 +51,8 @@ impl DataDir {
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Io`], after which the old file or the new one is there.
+    /// [`DataDirError::Io`], after which the old file or the new one is there. More than 1 MiB is
+    /// refused, because [`Self::files`] would not read it back.
     pub fn put_file(
         &self,
         folder: &str,
@@ -62,6 +64,18 @@ impl DataDir {
             return Ok(());
         };
         let path = dir.join(folder);
+        if bytes.len() > disk::BYTES_MAX {
+            let why = format!(
+                "{} bytes exceed the limit of {}",
+                bytes.len(),
+                disk::BYTES_MAX
+            );
+            return Err(DataDirError::Io {
+                operation: "write",
+                path: path.join(name),
+                source: io::Error::new(io::ErrorKind::FileTooLarge, why),
+            });
+        }
         disk::create(&path)?;
         if is_synced {
             disk::write(&path, name, bytes)

@@ -32,6 +32,11 @@ pub(crate) fn pin_as<T: DeserializeOwned>(name: &str, encode: impl Fn(T) -> Vec<
         }
         now.push('\n');
     }
+    pin_lines(name, &now);
+}
+
+/// Checks a text with one sample per line against the golden file.
+pub(crate) fn pin_lines(name: &str, now: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}.txt"));
     let pinned = fs::read_to_string(&path).unwrap_or_default();
     let changed = pinned

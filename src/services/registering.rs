@@ -1,4 +1,8 @@
 //! API operations on services and checks.
+//!
+//! A registration is stored before it takes effect, so that a disk error leaves the table as it
+//! was. Removals and TTL reports take effect first: a broken disk must not keep traffic going to a
+//! service that is gone.
 
 use tracing::{info, warn};
 
@@ -52,21 +56,26 @@ impl Services {
             self.may_run(check, Origin::Api)?;
         }
         let _in_order = self.0.persist_lock.lock().await;
-        let mut files = vec![FileChange::service(&definition.service)];
-        let service = definition.service;
-        self.change(|table, at| {
-            let mut others = table.checks_of(&service.id);
+        let ServiceDefinition {
+            service, checks, ..
+        } = definition;
+        let mut removed = self.read(|table| table.checks_of(&service.id));
+        removed.retain(|id| replaces_checks && checks.iter().all(|check| check.id != *id));
+        // Checks come first. After a partial write, checks without a service are discarded at the
+        // next start, whereas a service without its checks would count as healthy.
+        let mut files: Vec<_> = checks.iter().map(check_file).collect();
+        files.push(FileChange::service(&service));
+        files.extend(removed.iter().flat_map(|id| FileChange::no_check(id)));
+        self.store_and_apply(files, |table, at| {
             table.set_service(service, Origin::Api);
-            for check in definition.checks {
-                others.retain(|other| *other != check.id);
-                files.push(set_check(table, check, Origin::Api, at));
+            for check in checks {
+                table.set_check(check.check(), Some(check), Origin::Api, at);
             }
-            for other in others.iter().filter(|_| replaces_checks) {
-                table.remove_check(other, at);
-                files.extend(FileChange::no_check(other));
+            for id in &removed {
+                table.remove_check(id, at);
             }
-        });
-        self.keep(files).await
+        })
+        .await
     }
 
     /// Registers a check.
@@ -81,8 +90,10 @@ impl Services {
             let text = format!("ServiceID {service:?} does not exist");
             return Err(ServicesError::NotFound(text));
         }
-        let file = self.change(|table, at| set_check(table, check, Origin::Api, at));
-        self.keep(vec![file]).await
+        self.store_and_apply(vec![check_file(&check)], |table, at| {
+            table.set_check(check.check(), Some(check), Origin::Api, at);
+        })
+        .await
     }
 
     /// Deregisters a service and its checks.
@@ -169,9 +180,9 @@ impl Services {
         }
         info!(target: "agent", service, is_on, "maintenance mode");
         if is_on {
-            let file = FileChange::check(&check, None);
-            self.change(|table, at| table.set_check(check, None, Origin::Api, at));
-            return self.keep(vec![file]).await;
+            let files = vec![FileChange::check(&check, None)];
+            let add = |table: &mut Table, at| table.set_check(check, None, Origin::Api, at);
+            return self.store_and_apply(files, add).await;
         }
         self.change(|table, at| table.remove_check(&id, at));
         self.keep(FileChange::no_check(&id).into()).await
@@ -197,6 +208,21 @@ impl Services {
         Err(ServicesError::Failed(text.to_owned()))
     }
 
+    /// Writes the files, and changes the table unless that fails. The table also changes if the
+    /// caller stops waiting, because the write goes on and would come into effect at the next start.
+    async fn store_and_apply(
+        &self,
+        files: Vec<FileChange>,
+        change: impl FnOnce(&mut Table, Moment) + Send,
+    ) -> Done {
+        let apply = OnDrop(Some(|| self.change(change)));
+        let stored = self.keep(files).await;
+        if stored.is_err() {
+            apply.cancel();
+        }
+        stored
+    }
+
     pub(super) async fn keep(&self, files: Vec<FileChange>) -> Done {
         if files.is_empty() {
             return Ok(());
@@ -209,12 +235,25 @@ impl Services {
     }
 }
 
-/// Stores a check in the table, and returns the file to write.
-fn set_check(table: &mut Table, check: CheckDefinition, origin: Origin, at: Moment) -> FileChange {
-    let shown = check.check();
-    let file = FileChange::check(&shown, Some(&check));
-    table.set_check(shown, Some(check), origin, at);
-    file
+/// Calls a function when dropped.
+struct OnDrop<F: FnOnce()>(Option<F>);
+
+impl<F: FnOnce()> OnDrop<F> {
+    fn cancel(mut self) {
+        self.0 = None;
+    }
+}
+
+impl<F: FnOnce()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        if let Some(action) = self.0.take() {
+            action();
+        }
+    }
+}
+
+fn check_file(check: &CheckDefinition) -> FileChange {
+    FileChange::check(&check.check(), Some(check))
 }
 
 /// The check that marks maintenance mode.

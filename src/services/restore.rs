@@ -50,7 +50,9 @@ impl Services {
             }
             for check in of_services.into_iter().chain(checks) {
                 if !old_checks.remove(&check.id) {
-                    overridden.extend(FileChange::no_check(&check.id));
+                    // The stored state stays, because `restore` has yet to read it.
+                    let [definition, _state] = FileChange::no_check(&check.id);
+                    overridden.push(definition);
                 }
                 let service = &check.service_id;
                 if !service.is_empty() && !table.services.contains_key(service) {
@@ -118,7 +120,13 @@ impl Services {
         self.change(|table, at| {
             let ids: Vec<String> = table.checks.keys().cloned().collect();
             for id in ids {
-                if let Some((status, output)) = self.last_ttl_state(&id, &states) {
+                let has_ttl = table
+                    .checks
+                    .get(&id)
+                    .is_some_and(|row| row.expires.is_some());
+                if has_ttl && let Some((status, output)) = self.last_ttl_state(&id, &states) {
+                    // The TTL starts again, as in Consul: no client could renew it while the agent
+                    // was down.
                     table.set_state(&id, status, &output, at);
                 } else if let Some(row) = table.checks.get_mut(&id) {
                     let definition = row.definition.as_ref();

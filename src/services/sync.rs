@@ -95,11 +95,17 @@ impl Services {
     /// Waits until all changes so far are in the catalogue.
     ///
     /// # Errors
-    /// The changes could not be written. The agent keeps retrying in the background.
+    /// A change could not be written, or the catalogue rejected it. The agent keeps retrying in the
+    /// background.
     pub async fn synced(&self) -> Result<(), String> {
-        if self.read(Table::is_synced) {
-            return Ok(());
+        if !self.read(Table::is_synced) {
+            self.request_round().await?;
         }
+        self.read(|table| table.refused.clone()).map_or(Ok(()), Err)
+    }
+
+    /// Asks the sync task for a round, and waits for its result.
+    async fn request_round(&self) -> Result<(), String> {
         let mut progress = self.0.progress.subscribe();
         let mut request = 0;
         self.0.sync_requests.send_modify(|last| {
@@ -216,7 +222,10 @@ impl Services {
         if !state.is_compared {
             let node = self.read(|table| table.node.name.to_string());
             let (_, found) = catalogue.look(node, None).await?;
-            self.change(|table, _| table.compare(found.as_ref()));
+            self.change(|table, _| {
+                table.refused = None;
+                table.compare(found.as_ref());
+            });
             state.is_compared = true;
             state.compare_at = Some(next_comparison(catalogue.agents()));
         }
@@ -245,6 +254,7 @@ impl Services {
                     refused = Some(format!("{}: {why}", named(&batch)));
                     // Treat the refused batch as written until the next comparison, so that the
                     // other batches get written.
+                    self.change(|table, _| table.refused.clone_from(&refused));
                     self.change(|table, _| table.confirm(&batch.marks));
                 }
                 one_at_a_time = true;
@@ -270,10 +280,8 @@ impl Drop for IdleOnDrop<'_> {
 /// Schedules the next full comparison. The interval grows with the cluster size, to limit the load
 /// on the servers.
 fn next_comparison(agents: usize) -> Instant {
-    let doublings = (agents / SCALE_THRESHOLD)
-        .checked_ilog2()
-        .map_or(0, |log| log + 1);
-    let every = COMPARE_EVERY * doublings.max(1);
+    let doublings = agents.div_ceil(SCALE_THRESHOLD).next_power_of_two().ilog2();
+    let every = COMPARE_EVERY * (doublings + 1);
     Instant::now() + every + every.mul_f64(rand::rng().random())
 }
 
@@ -296,6 +304,20 @@ fn log(marks: &[Mark]) {
                 info!(target: "agent", %service, "deregistered service");
             }
             Mark::GoneCheck(check) => info!(target: "agent", %check, "deregistered check"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_interval_grows_with_each_doubling_above_128_agents() {
+        for (agents, factor) in [(0, 1), (128, 1), (129, 2), (256, 2), (257, 3), (8192, 7)] {
+            let least = COMPARE_EVERY * factor;
+            let wait = next_comparison(agents) - Instant::now();
+            assert!((least..=least * 2).contains(&wait), "{agents}: {wait:?}");
         }
     }
 }

@@ -102,6 +102,8 @@ pub(super) struct Table {
     pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) plan: u64,
+    /// The last write that the catalogue rejected since the latest comparison, and why.
+    pub(super) refused: Option<String>,
     last: u64,
 }
 
@@ -120,6 +122,7 @@ impl Table {
             gone_checks: BTreeMap::new(),
             next_deadline: None,
             plan: 0,
+            refused: None,
             last: 1,
         }
     }

@@ -29,17 +29,27 @@ pub(super) const RULES: Rules = Rules {
 pub(super) struct MemoryKeeper {
     pub(super) files: Mutex<Files>,
     pub(super) now_ms: Mutex<u64>,
+    /// A directory in which every write fails.
+    pub(super) broken: Mutex<Option<&'static str>>,
+    /// Whether writes take effect but never return.
+    pub(super) hangs: bool,
 }
 
 impl Keeper for MemoryKeeper {
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>> {
         let mut files = self.files.lock().unwrap();
         for change in changes {
+            if *self.broken.lock().unwrap() == Some(change.folder) {
+                return ready(Err("disk full".to_owned())).boxed();
+            }
             let at = (change.folder.to_owned(), change.name);
             match change.content {
                 Some(content) => files.insert(at, content),
                 None => files.remove(&at),
             };
+        }
+        if self.hangs {
+            return std::future::pending().boxed();
         }
         ready(Ok(())).boxed()
     }

@@ -374,3 +374,141 @@ async fn what_is_said_is_cut_to_its_bound() {
     let output = services.checks()[0].check.output.clone();
     assert_eq!(output, "12\u{e4} ... (captured 4 of 6 bytes)");
 }
+
+fn definition(body: Value) -> ServiceDefinition {
+    ServiceDefinition::read(Loose::new(body).unwrap()).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_write_is_an_error_until_it_is_repaired() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    // The catalogue rejects a check whose service it doesn't have.
+    world.catalogue.apply(&Command::Deregister(Deregistration {
+        node: "n1".to_owned(),
+        service_id: Some("web".to_owned()),
+        check_id: None,
+    }));
+    let services = &world.services;
+    services
+        .speak("service:web", Health::Passing, "")
+        .await
+        .unwrap();
+    for _ in 0..2 {
+        let error = services.synced().await.unwrap_err();
+        assert!(error.contains("check service:web"), "{error}");
+    }
+    sleep(Duration::from_secs(16)).await;
+    services.synced().await.unwrap();
+    assert_eq!(world.service_ids(), ["web"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_registration_that_cannot_be_stored_has_no_effect() {
+    for folder in [files::SERVICES, files::CHECKS] {
+        let world = World::new().await;
+        *world.keeper.broken.lock().unwrap() = Some(folder);
+        let services = &world.services;
+        services
+            .register(definition(with_ttl("web")), false)
+            .await
+            .unwrap_err();
+        if folder == files::CHECKS {
+            let check = Loose::new(json!({"Name": "x", "TTL": "1h"})).unwrap();
+            let check = CheckDefinition::read(check).unwrap();
+            services.register_check(check).await.unwrap_err();
+            services.maintain(None, true, "").await.unwrap_err();
+        }
+        assert_eq!(services.counts(), Counts::default(), "{folder}");
+        let world = world.restarted(&[]).await;
+        assert_eq!(world.services.counts(), Counts::default(), "{folder}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_registration_takes_effect_even_if_the_client_hangs_up() {
+    let keeper = MemoryKeeper {
+        hangs: true,
+        ..MemoryKeeper::default()
+    };
+    let services = Services::new(RULES, node("n1"), Arc::new(keeper));
+    let registering = services.register(definition(with_ttl("web")), false);
+    tokio::time::timeout(Duration::from_secs(1), registering)
+        .await
+        .unwrap_err();
+    assert!(services.service("web").is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ttl_check_from_a_file_keeps_its_state_across_a_restart() {
+    let files = [with_ttl("web")];
+    let world = World::on(Arc::default(), Arc::default(), &files).await;
+    world.speak("service:web", Health::Passing, "fine").await;
+    let world = world.restarted(&files).await;
+    let fine = (Health::Passing, "fine".to_owned());
+    assert_eq!(world.health("service:web"), Some(fine));
+    // The stored state doesn't apply to a check of another type with the same id.
+    let services = Services::new(RULES, node("n1"), world.keeper);
+    let script = json!({"Name": "web", "Check": {"Args": ["true"], "Interval": "1h"}});
+    services.take_files(&[script], &[]).await;
+    services.restore().await;
+    assert_eq!(services.checks()[0].check.status, Health::Critical);
+}
+
+/// A service with its optional fields, and a check of each type.
+fn full_service() -> Value {
+    json!({
+        "ID": "web-1", "Name": "web", "Tags": ["a"], "Address": "192.0.2.1", "Port": 80,
+        "TaggedAddresses": {"wan": {"Address": "192.0.2.2", "Port": 81}},
+        "Meta": {"k": "v"}, "Weights": {"Passing": 3, "Warning": 2}, "EnableTagOverride": true,
+        "Locality": {"Region": "r", "Zone": "z"},
+        "Checks": [
+            {"CheckID": "ttl", "Name": "n", "Notes": "note", "Status": "warning", "TTL": "30s"},
+            {
+                "HTTP": "https://web.test/", "Method": "POST", "Header": {"A": ["1", "2"]},
+                "Body": "b", "DisableRedirects": true, "TLSServerName": "tls.test",
+                "TLSSkipVerify": true, "Interval": "10s", "Timeout": "2s", "OutputMaxSize": 99,
+                "SuccessBeforePassing": 2, "FailuresBeforeWarning": 3, "FailuresBeforeCritical": 4,
+                "DeregisterCriticalServiceAfter": "5m",
+            },
+            {"TCP": "web.test:1", "TCPUseTLS": true, "Interval": "10s"},
+            {"UDP": "web.test:2", "Interval": "10s"},
+            {"GRPC": "web.test:3/s", "GRPCUseTLS": true, "Interval": "10s"},
+            {"H2PING": "web.test:4", "H2PingUseTLS": false, "Interval": "10s"},
+            {"AliasNode": "n2", "AliasService": "db"},
+            {"Args": ["true", "x"], "Interval": "10s"},
+            {"DockerContainerID": "c", "Shell": "sh", "Args": ["true"], "Interval": "10s"},
+            {"OSService": "unit", "Interval": "10s"},
+        ],
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_files_of_services_and_checks_are_pinned() {
+    let keeper = Arc::new(MemoryKeeper::default());
+    let open = || Services::new(RULES, node("n1"), Arc::<MemoryKeeper>::clone(&keeper));
+    let written = open();
+    written
+        .register(definition(full_service()), false)
+        .await
+        .unwrap();
+    written.speak("ttl", Health::Passing, "fine").await.unwrap();
+    written.maintain(None, true, "work").await.unwrap();
+    let files = keeper.files.lock().unwrap().clone();
+    let lines = files.iter().map(|((folder, name), bytes)| {
+        let mut content: Value = serde_json::from_slice(bytes).unwrap();
+        content.sort_all_objects();
+        format!("{folder}/{name} {content}\n")
+    });
+    crate::formats::pin_lines("service-files", &lines.collect::<Vec<_>>().concat());
+
+    let restored = open();
+    restored.restore().await;
+    assert_eq!(restored.services(), written.services());
+    assert_eq!(restored.checks(), written.checks());
+    let definitions = |table: &Table| {
+        let rows = table.checks.values();
+        rows.map(|row| row.definition.clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(restored.read(definitions), written.read(definitions));
+}

@@ -189,3 +189,18 @@ fn files_of_a_folder_are_there_in_the_next_life_until_they_are_removed() {
     open.remove_file("a/b", "one").unwrap();
     assert_eq!(open.files("a/b").unwrap(), [of("two", "2")]);
 }
+
+#[test]
+fn a_file_too_large_to_read_back_is_not_written() {
+    let (_root, dir) = fresh();
+    let open = DataDir::open(&dir).unwrap();
+    let mut bytes = vec![0; disk::BYTES_MAX];
+    open.put_file("a", "one", &bytes, false).unwrap();
+    bytes.push(0);
+    open.put_file("a", "one", &bytes, false).unwrap_err();
+    // A stray file doesn't keep the others from being read.
+    fs::write(dir.join("a/stray"), &bytes).unwrap();
+    let files = open.files("a").unwrap();
+    let sizes: Vec<usize> = files.iter().map(|(_, bytes)| bytes.len()).collect();
+    assert_eq!(sizes, [disk::BYTES_MAX]);
+}
