@@ -9,7 +9,9 @@ use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 
 use super::material::identity_error;
 use super::{TlsError, files};
@@ -114,16 +116,25 @@ impl ServerCertVerifier for Trust {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let name = self.name.as_ref().unwrap_or(server_name);
-        if self
-            .listed
-            .iter()
-            .any(|one| one.as_ref() == end_entity.as_ref())
-        {
+        let chain = &self.chain;
+        let verdict = chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
+        // webpki checks the validity period before the issuer and the CA flag, so their errors
+        // cannot hide an expiry.
+        let is_out_of_date = matches!(
+            verdict,
+            Err(Error::InvalidCertificate(
+                CertificateError::Expired
+                    | CertificateError::ExpiredContext { .. }
+                    | CertificateError::NotValidYet
+                    | CertificateError::NotValidYetContext { .. }
+            ))
+        );
+        let mut listed = self.listed.iter();
+        if !is_out_of_date && listed.any(|one| one.as_ref() == end_entity.as_ref()) {
             verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
             return Ok(ServerCertVerified::assertion());
         }
-        let chain = &self.chain;
-        chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now)
+        verdict
     }
 
     fn verify_tls12_signature(
@@ -187,5 +198,42 @@ impl ServerCertVerifier for AnyCertificate {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.0.signature_verification_algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+
+    use super::*;
+
+    #[test]
+    fn a_listed_certificate_is_trusted_only_while_it_is_valid() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let caller = Caller {
+            ca: Some(file.path().to_owned()),
+            ..Caller::default()
+        };
+        let name = ServerName::try_from("localhost").unwrap();
+        for is_ca in [IsCa::NoCa, IsCa::Ca(BasicConstraints::Unconstrained)] {
+            let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
+            params.is_ca = is_ca;
+            params.not_before = date_time_ymd(2020, 1, 1);
+            params.not_after = date_time_ymd(2022, 1, 1);
+            let cert = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+            std::fs::write(file.path(), cert.pem()).unwrap();
+            let ring = Arc::new(rustls::crypto::ring::default_provider());
+            let verifier = caller.verifier(ring).unwrap();
+            let accepted = [2019, 2021, 2023].map(|year| {
+                let seconds = date_time_ymd(year, 1, 1).unix_timestamp().unsigned_abs();
+                let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+                verifier
+                    .verify_server_cert(cert.der(), &[], &name, &[], now)
+                    .is_ok()
+            });
+            assert_eq!(accepted, [false, true, false]);
+        }
     }
 }
