@@ -206,6 +206,7 @@ pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
         }
         Endpoint::Address(_) | Endpoint::Host(_) => {}
     }
+    // As in Consul, ANY returns the metadata even next to a CNAME.
     if matches!(question.kind, RecordType::TXT | RecordType::ANY) {
         records
             .answers
