@@ -192,6 +192,15 @@ impl AddressKind {
     }
 }
 
+/// Whether other machines can use an address that a guest reports: neither loopback nor link-local.
+pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
+    let is_local = match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    };
+    !is_local && !ip.is_loopback()
+}
+
 /// Loopback, link-local, RFC 1918, RFC 6598 and RFC 4193.
 const fn is_private(ip: IpAddr) -> bool {
     match ip {

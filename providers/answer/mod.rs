@@ -13,6 +13,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
+pub(crate) use instance::is_reachable;
 pub use instance::{Address, AddressKind, Instance, Seen};
 pub use notes::Notes;
 

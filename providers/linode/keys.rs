@@ -3,7 +3,7 @@
 //! This module does no I/O.
 
 use crate::keys::check_words;
-use crate::{AddressKind, Key, Query};
+use crate::{AddressKind, Instance, Key, Query};
 
 /// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
@@ -54,10 +54,21 @@ pub(super) fn wants_vpc(query: &Query) -> bool {
     query.value("address_type") == Some("vpc_v4")
 }
 
-/// Whether the query may want private addresses.
-pub(super) fn wants_private(query: &Query) -> bool {
-    let addr = query.value("addr").or_else(|| query.value("address_type"));
-    addr.is_none_or(|kinds| !kinds.starts_with("public"))
+/// Whether the query would use a private IPv4 address of a Linode that has none: it accepts that
+/// kind, and the Linode has no address of a kind that it prefers.
+pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
+    let private = AddressKind::PrivateV4.as_str();
+    let order = query.value("addr").or_else(|| query.value("address_type"));
+    for wanted in order.unwrap_or(private).split(',').map(str::trim) {
+        let mut kinds = linode.addresses.iter().filter_map(|address| address.kind);
+        if kinds.any(|kind| kind.as_str() == wanted) {
+            return false;
+        }
+        if wanted == private {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns why a Linode in this state is excluded, or `None` if it matches.

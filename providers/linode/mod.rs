@@ -93,14 +93,12 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// Whether the list of VPC addresses is needed: the query wants them, or a Linode has no other
-/// private address.
+/// usable address.
 fn needs_vpc(query: &Query, found: &[Instance]) -> bool {
-    let is_without = |linode: &Instance| {
-        let mut kinds = linode.addresses.iter().map(|address| address.kind);
-        linode.dropped.is_none() && !kinds.any(|kind| kind == Some(AddressKind::PrivateV4))
-    };
+    let is_without =
+        |linode: &Instance| linode.dropped.is_none() && keys::lacks_private(query, linode);
     let is_named = keys::wants_vpc(query) || query.value("network").is_some();
-    is_named || (keys::wants_private(query) && found.iter().any(is_without))
+    is_named || found.iter().any(is_without)
 }
 
 /// All entries of a list.

@@ -76,3 +76,15 @@ fn a_kind_of_address_that_cannot_be_reached_is_refused() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_vpc_address_is_the_fallback_for_a_missing_public_one() {
+    let order = "addr=public_v4,private_v4";
+    assert!(answer(order, None).await.is_complete());
+    let linodes = r#"{"page":1,"pages":1,"data":[{"id":1,"status":"running"}]}"#;
+    let ips = r#"{"page":1,"pages":1,"data":[{"linode_id":1,"address":"10.0.0.2"}]}"#;
+    let tape = Tape::play([Take::get(FIRST).json(linodes), Take::get(VPC).json(ips)]).await;
+    let found = tape.resolve(&format!("{QUERY} {order}")).await.unwrap();
+    assert_eq!(shown(&found), ["10.0.0.2"]);
+    tape.finish();
+}

@@ -43,10 +43,6 @@ pub(crate) async fn region(
     key: &str,
 ) -> Result<String, ResolveError> {
     let lookup = rest.lookup();
-    let wrong = |cause: String| {
-        rest.error(Kind::Query, "find the region")
-            .with("cause", &cause)
-    };
     let region = if let Some(given) = lookup.query.value(key) {
         given.to_owned()
     } else if let Some(metadata) = inside(rest, cloud).await? {
@@ -57,26 +53,34 @@ pub(crate) async fn region(
         own
     } else {
         let missing = || {
-            wrong(format!(
-                "give `{key}`: this machine is not in {}",
-                cloud.title()
-            ))
+            region_error(
+                rest,
+                &format!("give `{key}`: this machine is not in {}", cloud.title()),
+            )
         };
         let named = lookup.value(key).ok_or_else(missing)?;
         searched(lookup, key, &named);
         named
     };
-    // Validate the region, because it becomes part of the host name that receives the credentials.
+    check_region(rest, key, &region)?;
+    Ok(region)
+}
+
+/// Validates a region, because it becomes part of the host name that receives the credentials.
+pub(crate) fn check_region(rest: &Rest<'_>, key: &str, region: &str) -> Result<(), ResolveError> {
     if region
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || c == '-')
     {
-        Ok(region)
-    } else {
-        Err(wrong(format!(
-            "`{key}` takes letters, digits and hyphens, not `{region}`"
-        )))
+        return Ok(());
     }
+    let cause = format!("`{key}` takes letters, digits and hyphens, not `{region}`");
+    Err(region_error(rest, &cause))
+}
+
+fn region_error(rest: &Rest<'_>, cause: &str) -> ResolveError {
+    rest.error(Kind::Query, "find the region")
+        .with("cause", cause)
 }
 
 /// Records which region, project or namespace was searched and where that value came from, so that

@@ -60,6 +60,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
         .or_else(|| lookup.value("region"))
         .or_else(|| of_profile("region"));
     let region = region.ok_or_else(|| missing("no `region`, and no default was found"))?;
+    machine::check_region(&rest, "region", &region)?;
     let signer = match (&profile, &metadata) {
         (Some(profile), _) => user(lookup, profile).await?,
         (None, Some(metadata)) => {

@@ -113,3 +113,15 @@ async fn without_a_login_nobody_is_asked() {
     assert_eq!(error.kind(), Kind::Credentials, "{error}");
     assert_eq!(network.asked(), [""; 0]);
 }
+
+#[tokio::test]
+async fn a_region_cannot_change_the_host() {
+    let network = Network::default();
+    let files = FakeFiles::default().with("/home/a/.oci/config", CONFIG);
+    let files = files.with("/home/a/.oci/key.pem", KEY);
+    let io = network.io(&files, &[("HOME", "/home/a")]);
+    let query = Query::parse(&format!("{QUERY} region=other.test/")).unwrap();
+    let error = resolve(&query, &io).await.unwrap_err();
+    assert_eq!(error.kind(), Kind::Query, "{error}");
+    assert_eq!(network.asked(), [""; 0]);
+}

@@ -138,7 +138,11 @@ async fn with_addresses(
     if instance.dropped.is_some() {
         return (id, Ok(instance));
     }
-    let rest = rest.clone().with_judge(reply::judge_guest);
+    let rest = if is_container {
+        rest.clone()
+    } else {
+        rest.clone().with_judge(reply::judge_machine)
+    };
     let call = rest.get(ADDRESSES, &path);
     let outcome = async {
         let reply = call.send().await?;

@@ -2,11 +2,10 @@
 //!
 //! This module does no I/O.
 
-use std::net::IpAddr;
-
 use serde::Deserialize;
 
 use super::GUESTS;
+use crate::answer::is_reachable;
 use crate::{Address, Instance, Kind, Reply, escape, judge_status};
 
 /// The envelope around every response of the API.
@@ -55,13 +54,25 @@ const CONTAINER_PREFIXES: &[&str] = &[
     "br-", "cali", "cilium", "cni", "docker", "flannel", "veth", "virbr",
 ];
 
-/// Classifies the response to a request for a guest's addresses. Status 500 means that the guest
-/// agent is not running. It is not treated as an error, because a retry would not help.
-pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
-    match reply.status {
-        500 => None,
-        _ => judge_status(reply),
+#[derive(Debug, Deserialize)]
+struct Failure {
+    message: Option<String>,
+}
+
+/// Classifies the response to a request for a virtual machine's addresses. A missing guest agent is
+/// reported with status 500, but is not an error. Older versions give no reason in the body; for
+/// them that cause is assumed.
+pub(super) fn judge_machine(reply: &Reply) -> Option<Kind> {
+    let has_no_agent = |text: String| {
+        text.contains("not running") || text.contains("No QEMU guest agent configured")
+    };
+    if reply.status == 500
+        && let Ok(Failure { message }) = serde_json::from_slice(&reply.body)
+        && message.is_none_or(has_no_agent)
+    {
+        return None;
     }
+    judge_status(reply)
 }
 
 impl Guest {
@@ -122,12 +133,4 @@ impl Interface {
         let name = self.name;
         ips.map(move |ip| Address::of(ip).in_network(&name))
     }
-}
-
-const fn is_reachable(ip: &IpAddr) -> bool {
-    let is_local = match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
-    };
-    !is_local && !ip.is_loopback()
 }

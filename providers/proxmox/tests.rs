@@ -25,13 +25,18 @@ const CONTAINER: &str = r#"{"data":[
 
 /// A lookup in a cluster in which the guest agent of one machine gives this answer.
 async fn ask(status: u16, agent: &str) -> (Answer, usize) {
+    ask_both((status, agent), (200, CONTAINER)).await
+}
+
+/// A lookup with the status and body of the replies for the machine and for the container.
+async fn ask_both(of_machine: (u16, &str), of_container: (u16, &str)) -> (Answer, usize) {
     let api = "GET https://pve:8006/api2/json";
     let machine = format!("{api}/nodes/pve-1/qemu/100/agent/network-get-interfaces");
     let container = format!("{api}/nodes/pve-2/lxc/103/interfaces");
     let network = Network::default()
         .with(&format!("{api}/cluster/resources?type=vm"), 200, GUESTS)
-        .with(&machine, status, agent)
-        .with(&container, 200, CONTAINER);
+        .with(&machine, of_machine.0, of_machine.1)
+        .with(&container, of_container.0, of_container.1);
     let io = network.io(&FakeFiles::default(), &[]);
     let answer = resolve(&Query::parse(QUERY).unwrap(), &io).await.unwrap();
     let asked = network.asked();
@@ -51,9 +56,26 @@ async fn machines_and_containers_with_the_tag_have_the_addresses_of_their_cards(
 
 #[tokio::test]
 async fn an_agent_that_does_not_run_is_asked_once() {
-    let (answer, count) = ask(500, r#"{"data":null}"#).await;
-    assert_eq!(shown(&answer), ["10.0.0.6"]);
-    assert_eq!(count, 3);
+    for body in [
+        r#"{"data":null}"#,
+        r#"{"data":null,"message":"QEMU guest agent is not running\n"}"#,
+        r#"{"data":null,"message":"No QEMU guest agent configured\n"}"#,
+    ] {
+        let (answer, count) = ask(500, body).await;
+        assert_eq!(shown(&answer), ["10.0.0.6"]);
+        assert!(answer.is_complete(), "{body}");
+        assert_eq!(count, 3);
+    }
+}
+
+#[tokio::test]
+async fn any_other_server_error_is_a_gap() {
+    let (answer, _) = ask_both((200, AGENT), (500, r#"{"data":null}"#)).await;
+    assert_eq!(gaps(&answer), [("guest lxc/103", Kind::Unavailable)]);
+    for body in [r#"{"data":null,"message":"got timeout\n"}"#, "<html>"] {
+        let (answer, _) = ask(500, body).await;
+        assert_eq!(gaps(&answer), [("guest qemu/100", Kind::Unavailable)]);
+    }
 }
 
 #[tokio::test]

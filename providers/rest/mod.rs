@@ -135,7 +135,8 @@ impl<'a> Rest<'a> {
     /// not use up the whole lookup timeout.
     #[must_use]
     pub fn within(mut self, time: Duration) -> Self {
-        self.until = self.until.min(self.lookup.io.clock().elapsed() + time);
+        let now = self.lookup.io.clock().elapsed();
+        self.until = self.until.min(now.saturating_add(time));
         self
     }
 

@@ -50,12 +50,13 @@ pub(super) fn zones(zone: Option<&str>, region: Option<&str>) -> Option<Vec<Stri
     Some((1..=count).map(|n| format!("{region}-{n}")).collect())
 }
 
+/// Whether the zones of a region are known.
+pub(super) fn is_known(region: &str) -> bool {
+    REGIONS.iter().any(|(name, _)| *name == region) || OLD.iter().any(|(name, _)| *name == region)
+}
+
 fn check_region(text: &str) -> Result<(), String> {
-    let mut known = REGIONS
-        .iter()
-        .map(|(name, _)| name)
-        .chain(OLD.iter().map(|(name, _)| name));
-    if known.any(|name| *name == text) {
+    if is_known(text) {
         return Ok(());
     }
     Err(format!(

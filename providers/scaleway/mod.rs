@@ -71,7 +71,7 @@ impl Provider for Scaleway {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("token").await?;
     let rest = Rest::open(lookup, ENDPOINT).await?;
-    let zones = zones(&rest).await?;
+    let zones = zones(&rest, seen).await?;
     if let Some(project) = lookup.value("project") {
         machine::searched(lookup, "project", &project);
     }
@@ -104,8 +104,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// Returns the zones to search: from the query, else from this machine's region, else from
-/// `SCW_DEFAULT_REGION`, else go-discover's default.
-async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
+/// `SCW_DEFAULT_REGION`, else go-discover's default. Records a gap if the region may have more.
+async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
     let configured = keys::zones(
         lookup.value("zone").as_deref(),
@@ -114,14 +114,35 @@ async fn zones(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
     if let Some(zones) = configured {
         return Ok(zones);
     }
+    let mut gap = |region: &str| {
+        let error = rest.error(Kind::Answer, "find the zones");
+        let cause = format!("not all zones of {region} are known; list them in `zone`");
+        seen.gap(
+            format!("other zones of {region}"),
+            error.with("cause", &cause),
+        );
+    };
     let (zones, origin) = match machine::inside(rest, Cloud::Scaleway).await? {
         Some(metadata) => {
             let own: reply::Own = metadata.json("conf?format=json").await?;
-            let zones = keys::zones(None, Some(&own.region())).unwrap_or_default();
+            let region = own.region();
+            let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
+            // An old name such as `par1` stands for both the zone and the region.
+            let is_new_zone = own.zone != region && !zones.contains(&own.zone);
+            if is_new_zone || !keys::is_known(&region) {
+                gap(&region);
+            }
+            zones.extend(is_new_zone.then_some(own.zone));
             (zones, "of the instance's region")
         }
-        None => match keys::zones(None, lookup.value("region").as_deref()) {
-            Some(zones) => (zones, "from SCW_DEFAULT_REGION"),
+        None => match lookup.value("region") {
+            Some(region) => {
+                if !keys::is_known(&region) {
+                    gap(&region);
+                }
+                let zones = keys::zones(None, Some(&region)).unwrap_or_default();
+                (zones, "from SCW_DEFAULT_REGION")
+            }
             None => (
                 vec![keys::DEFAULT_ZONE.to_owned()],
                 "as no `region` is given",

@@ -60,7 +60,7 @@ struct Resource {
 /// The metadata of an instance.
 #[derive(Debug, Deserialize)]
 pub(super) struct Own {
-    zone: String,
+    pub(super) zone: String,
 }
 
 /// The region of a zone: `fr-par-1` is in `fr-par`.

@@ -89,3 +89,22 @@ fn a_region_that_nobody_knows_is_refused() {
         assert!(Query::parse(&text).is_err(), "{wrong}");
     }
 }
+
+#[tokio::test]
+async fn an_instance_in_an_unknown_zone_searches_it_and_reports_a_gap() {
+    for region in ["xx-new", "it-mil"] {
+        let api = |path: &str| format!("GET https://api.scaleway.com{path}");
+        let list = |number: u8| api(&LIST.replace("fr-par-1", &format!("{region}-{number}")));
+        let own = format!(r#"{{"id":"a","zone":"{region}-2"}}"#);
+        let network = Network::default()
+            .with("GET http://169.254.42.42/conf?format=json", 200, &own)
+            .with(&list(1), 200, NONE)
+            .with(&list(2), 200, SERVERS)
+            .with(&api(IPAM), 200, IPS);
+        let inside = FakeFiles::default().with("/sys/class/dmi/id/sys_vendor", "Scaleway");
+        let io = network.io(&inside, &[]);
+        let found = resolve(&Query::parse(QUERY).unwrap(), &io).await.unwrap();
+        assert_eq!(shown(&found), ["10.70.60.57", "172.16.0.2"]);
+        assert_eq!(parts(&found), [format!("other zones of {region}")]);
+    }
+}

@@ -2,11 +2,10 @@
 //!
 //! This module does no I/O.
 
-use std::net::IpAddr;
-
 use serde::Deserialize;
 
 use super::MACHINES;
+use crate::answer::is_reachable;
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
 #[derive(Debug, Deserialize)]
@@ -95,12 +94,4 @@ impl Interface {
         let all = all.filter_map(|ip| ip.ip_address.parse().ok());
         all.filter(is_reachable).map(Address::of)
     }
-}
-
-const fn is_reachable(ip: &IpAddr) -> bool {
-    let is_local = match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
-    };
-    !is_local && !ip.is_loopback()
 }

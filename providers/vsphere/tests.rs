@@ -1,7 +1,10 @@
 //! Recorded replies in the format of the vendor's documentation.
 
+use std::time::Duration;
+
+use crate::machine::tests::Network;
 use crate::tape::{Take, Tape, dropped, fate, parts, shown};
-use crate::{Kind, Query};
+use crate::{FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str =
     "provider=vsphere category_name=role tag_name=server user=u password=hush timeout=20s";
@@ -117,4 +120,16 @@ fn what_would_turn_the_check_of_certificates_off_is_refused() {
     assert!(parse("insecure_ssl=false").is_ok());
     assert!(parse("insecure_ssl=true").is_err());
     assert!(Query::parse(&QUERY.replace("20s", "20")).is_err());
+}
+
+#[tokio::test]
+async fn the_longest_timeout_does_not_overflow() {
+    let network = Network::default().with("POST https://vc.test/api/session", 401, "{}");
+    let io = network.io(&FakeFiles::default(), &[]);
+    io.clock().sleep(Duration::from_hours(1)).await;
+    let text = QUERY.replace("20s", "18446744073709549568s host=vc.test");
+    let error = resolve(&Query::parse(&text).unwrap(), &io)
+        .await
+        .unwrap_err();
+    assert_eq!(error.kind(), Kind::Credentials, "{error}");
 }
