@@ -1,12 +1,13 @@
 //! The configuration after all checks: typed, complete, and without contradictions.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use super::macros::{with_unset, words};
 use super::{
     ApiAddress, ApiPlace, ApiPort, Definitions, DnsConfig, GossipKey, HttpConfig, SETTINGS,
     ScriptChecks, Setting, TelemetryConfig, TlsBlocks, TlsExtras, UiConfig, UnixSockets,
@@ -15,145 +16,146 @@ use crate::telemetry::{Facility, Rotation};
 use crate::tls;
 use crate::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 
-/// The configuration of an agent. Each field is the setting with the same name in [`SETTINGS`],
-/// which documents flags and defaults.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is a setting that people turn on and off by its name"
-)]
-pub struct Config {
-    /// Name of this node; by default the host name.
-    pub node_name: NodeName,
-    /// Id of this node; `None` if the data directory has it.
-    pub node_id: Option<NodeId>,
-    /// Datacenter of this node.
-    pub datacenter: Datacenter,
-    /// Metadata of this node in the catalogue, within Consul's limits.
-    pub node_meta: BTreeMap<String, String>,
-    /// The data directory; `None` only with `-dev`.
-    pub data_dir: Option<PathBuf>,
-    /// File for the process id.
-    pub pid_file: Option<PathBuf>,
-    /// Create a random node id instead of deriving it from the machine's id.
-    pub disable_host_node_id: bool,
-    /// Reload when one of [`Config::watched_paths`] has changed.
-    pub auto_reload_config: bool,
-    /// The files and directories that the settings were read from, if `auto_reload_config` is on.
-    pub config_paths: Vec<PathBuf>,
-    /// Whether `-dev` was given: one server, in memory, on loopback.
-    pub dev: bool,
-    /// Server or client.
-    pub mode: Mode,
-    /// `-bootstrap`: form a cluster alone, without asking other servers. Only on a server.
-    pub bootstrap: bool,
-    /// How many servers form the cluster together: 1 to 64, and only on a server without
-    /// `bootstrap`. Unlike `bootstrap`, the value 1 waits for listed servers that do not answer.
-    pub bootstrap_expect: Option<u32>,
-    /// How much must be known before a cluster is formed.
-    pub bootstrap_safety: BootstrapSafety,
-    /// The join sources as written: addresses, names, or checked `provider=...` strings. They may
-    /// contain credentials: show them only with [`Config::describe`].
-    pub retry_join: Texts,
-    /// Longest wait between two attempts of one source; above zero.
-    pub retry_interval: Duration,
-    /// The number of attempts before giving up; `None` for no limit.
-    pub retry_max: Option<u32>,
-    /// More join sources, with the same meaning as `retry_join`.
-    pub start_join: Texts,
-    /// Join the members of the last run even after a leave.
-    pub rejoin_after_leave: bool,
-    /// How long a failed member stays in the list; at least 8 h if it comes from a file.
-    pub reconnect_timeout: Duration,
-    /// The gossip key.
-    pub encrypt: Option<GossipKey>,
-    /// Keys with which messages are only decrypted: at most 8, without duplicates and without
-    /// `encrypt`. Empty if `encrypt` is not set.
-    pub encrypt_accept: Vec<GossipKey>,
-    /// If a gossip key is set, refuse unencrypted gossip.
-    pub encrypt_verify_incoming: bool,
-    /// If a gossip key is set, encrypt outgoing gossip.
-    pub encrypt_verify_outgoing: bool,
-    /// Neither read nor write the keyring in the data directory.
-    pub disable_keyring_file: bool,
-    /// Do not compute network coordinates.
-    pub disable_coordinates: bool,
-    /// The settings of TLS. [`Config::tls_of_rpc`] returns those for the server port.
-    pub tls: TlsBlocks,
-    /// `tls.https` and the `ca_path` of each block.
-    pub tls_extras: TlsExtras,
-    /// The address of gossip and the server port.
-    pub bind_addr: IpAddr,
-    /// The address of gossip: `serf_lan`, or `bind_addr`.
-    pub serf_lan_addr: IpAddr,
-    /// The address at which others reach this agent. It is never unspecified.
-    pub advertise_addr: IpAddr,
-    /// Further addresses of this node by name, for the catalogue.
-    pub tagged_addresses: BTreeMap<String, String>,
-    /// The default addresses for the HTTP API and DNS.
-    pub client_addrs: Vec<IpAddr>,
-    /// The addresses of the HTTP API: `addresses.http`, or `client_addr`.
-    pub http_addrs: Vec<ApiAddress>,
-    /// The addresses of the API over TLS: `addresses.https`, or `client_addr`.
-    pub https_addrs: Vec<ApiAddress>,
-    /// Owner and mode of the unix sockets.
-    pub unix_sockets: UnixSockets,
-    /// The ports, except those of HTTPS and DNS.
-    pub ports: Ports,
-    /// The port of the API over TLS, `ports.https`; `None` if it is off.
-    pub https_port: Option<u16>,
-    /// The settings of DNS.
-    pub dns: DnsConfig,
-    /// The settings of the HTTP API, except addresses.
-    pub http: HttpConfig,
-    /// The web page.
-    pub ui: UiConfig,
-    /// Services, checks and watches from configuration files.
-    pub definitions: Definitions,
-    /// Which checks may run programs.
-    pub script_checks: ScriptChecks,
-    /// How long the catalogue may have an older output of a check.
-    pub check_update_interval: Duration,
-    /// The most bytes of a check's output; at least 1.
-    pub check_output_max_size: usize,
-    /// Do not store the output of checks.
-    pub discard_check_output: bool,
-    /// Checks use the CA and the certificate of the server port.
-    pub enable_agent_tls_for_checks: bool,
-    /// The shortest TTL that a session may have.
-    pub session_ttl_min: Duration,
-    /// Multiplies raft's timeouts, 1 to 10.
-    pub raft_multiplier: u8,
-    /// How long a request is held while there is no leader.
-    pub rpc_hold_timeout: Duration,
-    /// Log entries between two snapshots; at least 1.
-    pub raft_snapshot_threshold: u64,
-    /// Log entries kept after a snapshot; at least 1.
-    pub raft_trailing_logs: u64,
-    /// The initial settings of autopilot, which the first leader stores.
-    pub autopilot: AutopilotConfig,
-    /// How long open requests may continue when this server leaves or stops.
-    pub leave_drain_time: Duration,
-    /// A server that was away for longer does not start; at least 6 hours.
-    pub server_rejoin_age_max: Duration,
-    /// Leave on SIGTERM.
-    pub leave_on_terminate: bool,
-    /// Do not leave on SIGINT.
-    pub skip_leave_on_interrupt: bool,
-    /// The lowest level that is logged.
-    pub log_level: LogLevel,
-    /// Log JSON.
-    pub log_json: bool,
-    /// The log file, in addition to standard output.
-    pub log_file: Option<PathBuf>,
-    /// When the log file is rotated, and how many old files stay.
-    pub log_rotation: Rotation,
-    /// Whether to log to syslog too.
-    pub enable_syslog: bool,
-    /// The facility for syslog.
-    pub syslog_facility: Facility,
-    /// Where metrics are sent.
-    pub telemetry: TelemetryConfig,
+with_unset! {
+    /// The configuration of an agent. Each field is the setting with the same name in [`SETTINGS`],
+    /// which documents flags and defaults. New settings add fields, so get a value from
+    /// [`load`](super::load) and change it, instead of listing all fields.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Config {
+        /// Name of this node; by default the host name.
+        pub node_name: NodeName = "unset".parse().ok()?,
+        /// Id of this node; `None` if the data directory has it.
+        pub node_id: Option<NodeId>,
+        /// Datacenter of this node.
+        pub datacenter: Datacenter = "unset".parse().ok()?,
+        /// Metadata of this node in the catalogue, within Consul's limits.
+        pub node_meta: BTreeMap<String, String>,
+        /// The data directory; `None` only with `-dev`.
+        pub data_dir: Option<PathBuf>,
+        /// File for the process id.
+        pub pid_file: Option<PathBuf>,
+        /// Create a random node id instead of deriving it from the machine's id.
+        pub disable_host_node_id: bool,
+        /// Reload when one of [`Config::watched_paths`] has changed.
+        pub auto_reload_config: bool,
+        /// The files and directories that the settings were read from, if `auto_reload_config` is
+        /// on.
+        pub config_paths: Vec<PathBuf>,
+        /// Whether `-dev` was given: one server, in memory, on loopback.
+        pub dev: bool,
+        /// Server or client.
+        pub mode: Mode = Mode::Client,
+        /// `-bootstrap`: form a cluster alone, without asking other servers. Only on a server.
+        pub bootstrap: bool,
+        /// How many servers form the cluster together: 1 to 64, and only on a server without
+        /// `bootstrap`. Unlike `bootstrap`, the value 1 waits for listed servers that do not
+        /// answer.
+        pub bootstrap_expect: Option<u32>,
+        /// How much must be known before a cluster is formed.
+        pub bootstrap_safety: BootstrapSafety = BootstrapSafety::Majority,
+        /// The join sources as written: addresses, names, or checked `provider=...` strings. They
+        /// may contain credentials: show them only with [`Config::describe`].
+        pub retry_join: Texts,
+        /// Longest wait between two attempts of one source; above zero.
+        pub retry_interval: Duration,
+        /// The number of attempts before giving up; `None` for no limit.
+        pub retry_max: Option<u32>,
+        /// More join sources, with the same meaning as `retry_join`.
+        pub start_join: Texts,
+        /// Join the members of the last run even after a leave.
+        pub rejoin_after_leave: bool,
+        /// How long a failed member stays in the list; at least 8 h if it comes from a file.
+        pub reconnect_timeout: Duration,
+        /// The gossip key.
+        pub encrypt: Option<GossipKey>,
+        /// Keys with which messages are only decrypted: at most 8, without duplicates and without
+        /// `encrypt`. Empty if `encrypt` is not set.
+        pub encrypt_accept: Vec<GossipKey>,
+        /// If a gossip key is set, refuse unencrypted gossip.
+        pub encrypt_verify_incoming: bool,
+        /// If a gossip key is set, encrypt outgoing gossip.
+        pub encrypt_verify_outgoing: bool,
+        /// Neither read nor write the keyring in the data directory.
+        pub disable_keyring_file: bool,
+        /// Do not compute network coordinates.
+        pub disable_coordinates: bool,
+        /// The settings of TLS. [`Config::tls_of_rpc`] returns those for the server port.
+        pub tls: TlsBlocks,
+        /// `tls.https` and the `ca_path` of each block.
+        pub tls_extras: TlsExtras,
+        /// The address of gossip and the server port.
+        pub bind_addr: IpAddr = Ipv4Addr::UNSPECIFIED.into(),
+        /// The address of gossip: `serf_lan`; `None` for `bind_addr`.
+        pub serf_lan_addr: Option<IpAddr>,
+        /// The address at which others reach this agent. It is never unspecified.
+        pub advertise_addr: IpAddr = Ipv4Addr::UNSPECIFIED.into(),
+        /// Further addresses of this node by name, for the catalogue.
+        pub tagged_addresses: BTreeMap<String, String>,
+        /// The default addresses for the HTTP API and DNS.
+        pub client_addrs: Vec<IpAddr>,
+        /// The addresses of the HTTP API: `addresses.http`; `None` for `client_addrs`.
+        pub http_addrs: Option<Vec<ApiAddress>>,
+        /// The addresses of the API over TLS: `addresses.https`; `None` for `client_addrs`.
+        pub https_addrs: Option<Vec<ApiAddress>>,
+        /// Owner and mode of the unix sockets.
+        pub unix_sockets: UnixSockets,
+        /// The ports, except those of HTTPS and DNS.
+        pub ports: Ports = Ports { server: 0, serf_lan: 0, http: None },
+        /// The port of the API over TLS, `ports.https`; `None` if it is off.
+        pub https_port: Option<u16>,
+        /// The settings of DNS.
+        pub dns: DnsConfig = DnsConfig::unset()?,
+        /// The settings of the HTTP API, except addresses.
+        pub http: HttpConfig,
+        /// The web page.
+        pub ui: UiConfig,
+        /// Services, checks and watches from configuration files.
+        pub definitions: Definitions,
+        /// Which checks may run programs.
+        pub script_checks: ScriptChecks,
+        /// How long the catalogue may have an older output of a check.
+        pub check_update_interval: Duration,
+        /// The most bytes of a check's output; at least 1.
+        pub check_output_max_size: usize,
+        /// Do not store the output of checks.
+        pub discard_check_output: bool,
+        /// Checks use the CA and the certificate of the server port.
+        pub enable_agent_tls_for_checks: bool,
+        /// The shortest TTL that a session may have.
+        pub session_ttl_min: Duration,
+        /// Multiplies raft's timeouts, 1 to 10.
+        pub raft_multiplier: u8,
+        /// How long a request is held while there is no leader.
+        pub rpc_hold_timeout: Duration,
+        /// Log entries between two snapshots; at least 1.
+        pub raft_snapshot_threshold: u64,
+        /// Log entries kept after a snapshot; at least 1.
+        pub raft_trailing_logs: u64,
+        /// The initial settings of autopilot, which the first leader stores.
+        pub autopilot: AutopilotConfig,
+        /// How long open requests may continue when this server leaves or stops.
+        pub leave_drain_time: Duration,
+        /// A server that was away for longer does not start; at least 6 hours.
+        pub server_rejoin_age_max: Duration,
+        /// Leave on SIGTERM.
+        pub leave_on_terminate: bool,
+        /// Do not leave on SIGINT.
+        pub skip_leave_on_interrupt: bool,
+        /// The lowest level that is logged.
+        pub log_level: LogLevel = LogLevel::Info,
+        /// Log JSON.
+        pub log_json: bool,
+        /// The log file, in addition to standard output.
+        pub log_file: Option<PathBuf>,
+        /// When the log file is rotated, and how many old files stay.
+        pub log_rotation: Rotation,
+        /// Whether to log to syslog too.
+        pub enable_syslog: bool,
+        /// The facility for syslog.
+        pub syslog_facility: Facility,
+        /// Where metrics are sent.
+        pub telemetry: TelemetryConfig,
+    }
 }
 
 impl Config {
@@ -171,16 +173,9 @@ impl Config {
 
     /// The settings whose values differ between two configurations, including secrets.
     pub fn differences(&self, other: &Self) -> Vec<&'static Setting> {
-        let (own, others) = (&self.definitions, &other.definitions);
-        let differs = |setting: &&Setting| match setting.key {
-            "encrypt" => self.encrypt != other.encrypt,
-            "encrypt_accept" => self.encrypt_accept != other.encrypt_accept,
-            "retry_join" => self.retry_join != other.retry_join,
-            "start_join" => self.start_join != other.start_join,
-            "services" => own.services != others.services,
-            "checks" => own.checks != others.checks,
-            "watches" => own.watches != others.watches,
-            _ => setting.show.is_some_and(|show| show(self) != show(other)),
+        let differs = |setting: &&Setting| {
+            (setting.differs)(self, other)
+                || setting.show.is_some_and(|show| show(self) != show(other))
         };
         SETTINGS.iter().filter(differs).collect()
     }
@@ -232,12 +227,27 @@ impl Config {
 
     /// The gossip address, for TCP and UDP.
     pub const fn gossip_bind(&self) -> SocketAddr {
-        SocketAddr::new(self.serf_lan_addr, self.ports.serf_lan)
+        let addr = match self.serf_lan_addr {
+            Some(addr) => addr,
+            None => self.bind_addr,
+        };
+        SocketAddr::new(addr, self.ports.serf_lan)
     }
 
     /// The address of the server port, for requests and raft messages of other agents.
     pub const fn server_bind(&self) -> SocketAddr {
         SocketAddr::new(self.bind_addr, self.ports.server)
+    }
+
+    /// The effective addresses of HTTPS or of HTTP.
+    pub(super) fn api_addrs(&self, is_tls: bool) -> Vec<ApiAddress> {
+        let own = if is_tls {
+            &self.https_addrs
+        } else {
+            &self.http_addrs
+        };
+        let clients = self.client_addrs.iter().copied().map(ApiAddress::Ip);
+        own.clone().unwrap_or_else(|| clients.collect())
     }
 
     /// All addresses of the API, those without TLS first; empty if it is off.
@@ -253,9 +263,9 @@ impl Config {
             port.into_iter().flat_map(listen).collect::<Vec<_>>()
         };
         let has_certificate = self.tls_of_https().cert_file.is_some();
-        let mut ports = at(&self.http_addrs, self.ports.http, false);
-        let sealed = self.https_port.filter(|_| has_certificate);
-        ports.extend(at(&self.https_addrs, sealed, true));
+        let mut ports = at(&self.api_addrs(false), self.ports.http, false);
+        let https_port = self.https_port.filter(|_| has_certificate);
+        ports.extend(at(&self.api_addrs(true), https_port, true));
         ports
     }
 
@@ -333,36 +343,6 @@ pub enum Mode {
     /// Forwards requests to servers.
     Client,
 }
-
-/// Declares an enum whose values are written as words.
-macro_rules! words {
-    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)+ }) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum $name {
-            $($(#[$variant_doc])* $variant,)+
-        }
-
-        impl $name {
-            /// The word in the documentation.
-            pub const fn as_str(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $word,)+
-                }
-            }
-
-            /// The value for a word, in upper or lower case.
-            pub(super) fn from_word(word: &str) -> Option<Self> {
-                $(if word.eq_ignore_ascii_case($word) {
-                    return Some(Self::$variant);
-                })+
-                None
-            }
-        }
-    };
-}
-
-pub(super) use words;
 
 words! {
     /// How much must be known before a cluster is formed.

@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::error::ConfigError;
 use super::mask;
-use super::settings::{Kind, SETTINGS, Setting};
+use super::settings::{self, Kind, Setting};
 use crate::types::{Address, parse_switch};
 
 /// Ids and names of flags that are not settings.
@@ -34,7 +34,7 @@ pub fn command() -> Command {
         )
         .args_override_self(true)
         .args(source_args())
-        .args(SETTINGS.iter().filter_map(setting_arg))
+        .args(settings::all().filter_map(setting_arg))
         .arg(
             Arg::new(EXTRA)
                 .num_args(0..)
@@ -88,14 +88,14 @@ fn setting_arg(setting: &Setting) -> Option<Arg> {
         .map_or_else(String::new, |default| format!(" [default: {default}]"));
     let arg = Arg::new(flag)
         .long(flag)
-        .help_heading(setting.group.heading())
+        .help_heading(setting.heading)
         .hide(!setting.is_used())
         .help(format!("{}{default}", setting.doc));
     Some(match setting.kind {
         Kind::Switch => switch(arg),
         Kind::Integer => arg.value_name("NUMBER").allow_negative_numbers(true),
         Kind::Duration => arg.value_name("DURATION"),
-        Kind::Text | Kind::Blocks | Kind::Any => arg.value_name("TEXT"),
+        Kind::Text => arg.value_name("TEXT"),
         Kind::List => arg.value_name("TEXT").action(ArgAction::Append),
         Kind::Map => arg.value_name("NAME:VALUE").action(ArgAction::Append),
     })
@@ -121,7 +121,7 @@ pub(super) struct CommandLine {
 impl CommandLine {
     /// Reads the matches of [`command()`]. Flags of another command count as absent.
     pub(super) fn from_matches(matches: &ArgMatches) -> Self {
-        let flags = SETTINGS.iter().flat_map(|setting| {
+        let flags = settings::all().flat_map(|setting| {
             let texts = setting
                 .flag
                 .map_or_else(Vec::new, |flag| texts(matches, flag));
@@ -145,7 +145,7 @@ impl CommandLine {
         let mut lists = self
             .flags
             .iter()
-            .filter(|(setting, _)| setting.kind.is_list());
+            .filter(|(setting, _)| setting.kind == Kind::List);
         let query = lists
             .clone()
             .find(|(_, text)| text.starts_with("provider=") && !text.contains(char::is_whitespace));

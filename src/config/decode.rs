@@ -8,7 +8,7 @@ use figment::value::{Dict, Value};
 use super::definition;
 use super::mask;
 use super::place::Place;
-use super::settings::Kind;
+use super::settings::{Kind, Setting};
 use super::syntax::{self, Entry, Tree};
 use crate::types::parse_switch;
 
@@ -25,16 +25,16 @@ type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 
 /// Converts a value to layers: one for a scalar, one for each element of a list and each pair of a
 /// map, and none for `null`.
-pub(super) fn decode(kind: Kind, tree: Tree, place: &Place) -> Decoded {
-    match (kind, tree) {
+pub(super) fn decode(setting: &Setting, tree: Tree, place: &Place) -> Decoded {
+    match (setting.kind, tree) {
         (_, Tree::Null) => Ok(Vec::new()),
+        (Kind::List, tree) if setting.is_nested => decode_blocks(tree, place),
+        (_, tree) if setting.is_nested => Ok(vec![(definition::value(tree), place.clone())]),
         (Kind::List, tree) => decode_list(tree, place),
         (Kind::Map, Tree::Text(pair)) if matches!(place, Place::Flag(_)) => {
             Ok(vec![(cut_pair(&pair), place.clone())])
         }
         (Kind::Map, tree) => decode_map(tree, place),
-        (Kind::Blocks, tree) => decode_blocks(tree, place),
-        (Kind::Any, tree) => Ok(vec![(definition::value(tree), place.clone())]),
         (kind, tree) => {
             let scalar = match kind {
                 Kind::Switch => to_switch(&tree).map(Value::from),

@@ -4,53 +4,55 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::checked::words;
+use super::macros::{with_unset, words};
 
-/// The settings of DNS. Unless noted, each field is the setting with the same name in `dns_config`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a setting")]
-pub struct DnsConfig {
-    /// The listening addresses: `addresses.dns`, or `client_addr`.
-    pub addrs: Vec<IpAddr>,
-    /// The port for UDP and TCP: `ports.dns`. `None` if it is off, 0 for any free port.
-    pub port: Option<u16>,
-    /// The domain: in lower case, with a dot at its end.
-    pub domain: String,
-    /// A second domain, in the same form.
-    pub alt_domain: Option<String>,
-    /// Name servers for all other names.
-    pub recursors: Vec<SocketAddr>,
-    /// Whether any server may answer, and not only the leader.
-    pub allow_stale: bool,
-    /// How old an answer from a server other than the leader may be.
-    pub max_stale: Duration,
-    /// The TTL of answers about nodes.
-    pub node_ttl: Duration,
-    /// The TTL of answers about services, by service name. `*` stands for all other services, and
-    /// `web*` for those that begin with `web`.
-    pub service_ttl: BTreeMap<String, Duration>,
-    /// Also leave out instances with a warning, not only critical ones.
-    pub only_passing: bool,
-    /// The most records over UDP for clients without EDNS.
-    pub udp_answer_limit: usize,
-    /// The most addresses in an answer; 0 for no limit.
-    pub a_record_limit: usize,
-    /// Mark incomplete answers over UDP, so that clients ask again over TCP.
-    pub enable_truncate: bool,
-    /// Do not compress names in answers.
-    pub disable_compression: bool,
-    /// Add the metadata of nodes as additional TXT records.
-    pub enable_additional_node_meta_txt: bool,
-    /// The time limit for one recursor.
-    pub recursor_timeout: Duration,
-    /// Which recursor is asked first.
-    pub recursor_strategy: RecursorStrategy,
-    /// The values of the SOA record.
-    pub soa: Soa,
+with_unset! {
+    /// The settings of DNS. Unless noted, each field is the setting with the same name in
+    /// `dns_config`.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct DnsConfig {
+        /// The listening addresses: `addresses.dns`, or `client_addr`.
+        pub addrs: Vec<IpAddr>,
+        /// The port for UDP and TCP: `ports.dns`. `None` if it is off, 0 for any free port.
+        pub port: Option<u16>,
+        /// The domain: in lower case, with a dot at its end.
+        pub domain: String = "consul.".to_owned(),
+        /// A second domain, in the same form.
+        pub alt_domain: Option<String>,
+        /// Name servers for all other names.
+        pub recursors: Vec<SocketAddr>,
+        /// Whether any server may answer, and not only the leader.
+        pub allow_stale: bool,
+        /// How old an answer from a server other than the leader may be.
+        pub max_stale: Duration,
+        /// The TTL of answers about nodes.
+        pub node_ttl: Duration,
+        /// The TTL of answers about services, by service name. `*` stands for all other services,
+        /// and `web*` for those that begin with `web`.
+        pub service_ttl: BTreeMap<String, Duration>,
+        /// Also leave out instances with a warning, not only critical ones.
+        pub only_passing: bool,
+        /// The most records over UDP for clients without EDNS.
+        pub udp_answer_limit: usize,
+        /// The most addresses in an answer; 0 for no limit.
+        pub a_record_limit: usize,
+        /// Mark incomplete answers over UDP, so that clients ask again over TCP.
+        pub enable_truncate: bool,
+        /// Do not compress names in answers.
+        pub disable_compression: bool,
+        /// Add the metadata of nodes as additional TXT records.
+        pub enable_additional_node_meta_txt: bool,
+        /// The time limit for one recursor.
+        pub recursor_timeout: Duration,
+        /// Which recursor is asked first.
+        pub recursor_strategy: RecursorStrategy = RecursorStrategy::Sequential,
+        /// The values of the SOA record.
+        pub soa: Soa,
+    }
 }
 
 /// The values of the SOA record, in seconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Soa {
     /// `dns_config.soa.refresh`.
     pub refresh: u32,

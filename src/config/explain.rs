@@ -3,12 +3,11 @@
 use clap::ArgMatches;
 use serde_json::Value;
 
-use super::check::plain_text;
 use super::command::CommandLine;
 use super::error::ConfigErrors;
 use super::machine::Machine;
-use super::merged::Merged;
-use super::settings::{SETTINGS, Setting, Verdict};
+use super::merged::{Merged, plain_text};
+use super::settings::{self, Setting, Verdict};
 use super::{Config, QueryCheck, load_given, mask};
 
 /// The value of one setting.
@@ -36,8 +35,7 @@ pub fn explain(
 ) -> Result<Vec<Explained>, ConfigErrors> {
     let given = CommandLine::from_matches(matches);
     let (loaded, merged) = load_given(given, check_query, &Machine::here())?;
-    let settings = SETTINGS.iter();
-    Ok(settings
+    Ok(settings::all()
         .filter_map(|setting| one(setting, &loaded.config, &merged))
         .collect())
 }

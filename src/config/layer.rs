@@ -1,7 +1,7 @@
 //! Converts the settings to figment layers, with one layer for each value, so that figment
 //! remembers not only the file but also the line.
 //!
-//! This module checks names and types against the table of settings. [`check`](super::check) checks
+//! This module checks names and types against the table of settings. [`settings::read`] checks
 //! the values, after all layers are merged.
 
 use figment::value::{Dict, Map, Value};
@@ -13,7 +13,7 @@ use super::mask;
 use super::nearest::nearest;
 use super::place::Place;
 use super::report::Report;
-use super::settings::{self, SETTINGS, Setting};
+use super::settings::{self, Setting};
 use super::syntax::{Entry, Tree};
 
 /// The most values from all sources. Chosen: twenty for each setting, and few enough to merge them
@@ -22,14 +22,6 @@ const GIVEN_MAX: usize = 4096;
 
 /// Names for a single definition, and the lists to which they belong.
 const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks")];
-
-/// Settings for which zero means the default, as in Consul. Generated files often write it.
-const ZERO_IS_DEFAULT: [&str; 4] = [
-    "raft_snapshot_threshold",
-    "raft_trailing_logs",
-    "session_ttl_min",
-    "dns_config.recursor_timeout",
-];
 
 /// An old setting that enables ACLs if it is present, as in Consul.
 const ACL_DATACENTER: &str = "acl_datacenter";
@@ -108,15 +100,13 @@ impl<'r> Layers<'r> {
     pub(super) fn take_value(&mut self, setting: &'static Setting, tree: Tree, place: &Place) {
         let is_zero = match &tree {
             Tree::Text(text) => super::parse_duration(text).is_ok_and(|time| time.is_zero()),
-            other => *other == Tree::Integer(0),
+            other => matches!(other, Tree::Integer(0) | Tree::Float(0.0)),
         };
         let tree = match setting.default {
-            Some(default) if is_zero && ZERO_IS_DEFAULT.contains(&setting.key) => {
-                Tree::Text(default.to_owned())
-            }
+            Some(default) if is_zero && setting.zero_is_default => Tree::Text(default.to_owned()),
             _ => tree,
         };
-        match decode(setting.kind, tree, place) {
+        match decode(setting, tree, place) {
             Ok(values) => {
                 for (value, place) in values {
                     self.keep(setting, value, place);
@@ -131,7 +121,7 @@ impl<'r> Layers<'r> {
                 self.report.error(ConfigError::Shape {
                     place: shape.place.to_string(),
                     key: setting.key.to_owned(),
-                    wanted: setting.kind.wanted(),
+                    wanted: setting.wanted(),
                     found: found.to_owned(),
                 });
             }
@@ -198,8 +188,8 @@ impl<'r> Layers<'r> {
 }
 
 fn unknown(key: String, place: &Place) -> ConfigError {
-    let by_flag = SETTINGS.iter().find(|s| s.flag == Some(key.as_str()));
-    let names = SETTINGS.iter().flat_map(|setting| {
+    let by_flag = settings::all().find(|s| s.flag == Some(key.as_str()));
+    let names = settings::all().flat_map(|setting| {
         let block = setting.key.split_once('.').map(|(block, _)| block);
         [Some(setting.key), block].into_iter().flatten()
     });

@@ -32,6 +32,16 @@ impl Merged {
         self.root.find_ref(key)
     }
 
+    /// The value of a setting as a string, unless it is empty.
+    pub(super) fn text(&self, key: &str) -> Option<&str> {
+        self.find(key)?.as_str().filter(|text| !text.is_empty())
+    }
+
+    /// Whether a boolean setting is true.
+    pub(super) fn is_on(&self, key: &str) -> bool {
+        self.find(key).and_then(Value::to_bool) == Some(true)
+    }
+
     /// Where a value was set.
     pub(super) fn place(&self, value: &Value) -> String {
         let metadata = self.figment.get_metadata(value.tag());
@@ -55,5 +65,20 @@ impl Merged {
             }
         }
         places
+    }
+}
+
+/// A value as it is written in a file, without quotes; lists and blocks are abbreviated.
+pub(super) fn plain_text(value: &Value) -> String {
+    match value {
+        Value::String(_, text) => text.clone(),
+        Value::Bool(_, value) => value.to_string(),
+        Value::Dict(_, pairs) if pairs.is_empty() => String::new(),
+        Value::Array(_, items) if items.is_empty() => String::new(),
+        Value::Dict(..) => "{...}".to_owned(),
+        Value::Array(..) => "[...]".to_owned(),
+        number => number
+            .to_i128()
+            .map_or_else(String::new, |number| number.to_string()),
     }
 }

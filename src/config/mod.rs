@@ -5,7 +5,6 @@
 //! used. For settings without effect there is a warning, or an error if ignoring them would be
 //! unsafe. This module does not write, listen or log: warnings are returned.
 
-mod check;
 mod checked;
 mod command;
 mod decode;
@@ -15,8 +14,10 @@ mod error;
 mod explain;
 mod files;
 mod http;
+mod join_source;
 mod layer;
 mod machine;
+mod macros;
 mod mask;
 mod merged;
 mod nearest;
@@ -24,7 +25,7 @@ mod place;
 mod report;
 mod secret;
 mod services;
-mod settings;
+pub(crate) mod settings;
 mod syntax;
 mod telemetry;
 mod template;
@@ -40,11 +41,12 @@ pub use dns::{DnsConfig, RecursorStrategy, Soa};
 pub use error::{ConfigError, ConfigErrors};
 pub use explain::{Explained, explain};
 pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYTES_MAX};
+pub(crate) use join_source::JoinSource;
 pub(crate) use machine::host_node_id;
 pub use nearest::nearest;
 pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};
-pub use settings::{Group, Kind, SETTINGS, Setting, Verdict};
+pub use settings::{Group, Kind, SETTINGS, Setting};
 pub use telemetry::TelemetryConfig;
 pub use trust::{TlsBlock, TlsBlocks, TlsExtras};
 
@@ -52,7 +54,6 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use check::Checker;
 use command::CommandLine;
 use layer::Layers;
 use machine::Machine;
@@ -142,21 +143,17 @@ fn load_given(
     let (layers, report) = layers.finish();
     let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
     let found = report.errors.len();
-    let checked = Checker {
-        merged: &merged,
-        machine,
-        check_query,
-        dev,
-        report: &mut *report,
-    }
-    .check(paths);
+    let checked = settings::read(&merged, machine, check_query, dev, report);
     report.drop_consequences(found);
     let Report { errors, warnings } = std::mem::take(report);
     if let Some(errors) = ConfigErrors::from_list(errors) {
         return Err(errors);
     }
     let defect = || ConfigErrors::one(ConfigError::Merge { key: String::new() });
-    let config = checked.ok_or_else(defect)?;
+    let mut config = checked.ok_or_else(defect)?;
+    if config.auto_reload_config {
+        config.config_paths = paths;
+    }
     Ok((Loaded { config, warnings }, merged))
 }
 
@@ -181,10 +178,8 @@ fn take_defaults(dev: bool, layers: &mut Layers<'_>) {
         if let Some(default) = setting.default {
             layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Default);
         }
-    }
-    for (key, value) in settings::DEV.iter().filter(|_| dev) {
-        if let Some(setting) = settings::by_key(key) {
-            layers.take_value(setting, Tree::Text((*value).to_owned()), &Place::Dev);
+        if let Some(default) = setting.dev.filter(|_| dev) {
+            layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Dev);
         }
     }
 }
@@ -194,7 +189,7 @@ fn take_sources(given: CommandLine, layers: &mut Layers<'_>) {
     let (lists, others): (Vec<_>, Vec<_>) = given
         .flags
         .into_iter()
-        .partition(|(setting, _)| setting.kind.is_list());
+        .partition(|(setting, _)| setting.kind == Kind::List);
     let take_flags = |flags: Vec<(&'static Setting, String)>, layers: &mut Layers<'_>| {
         for (setting, text) in flags {
             let place = Place::Flag(setting.flag.unwrap_or_default());

@@ -36,6 +36,12 @@ impl Report {
         self.errors.extend(kept);
     }
 
+    /// Whether the value of a setting was refused.
+    pub(super) fn is_invalid(&self, setting: &str) -> bool {
+        let mut errors = self.errors.iter();
+        errors.any(|error| matches!(error, ConfigError::Value { key, .. } if *key == setting))
+    }
+
     /// Adds a warning.
     pub(super) fn warn(&mut self, text: impl Into<String>) {
         self.warnings.push(text.into());

@@ -27,7 +27,7 @@ pub enum ScriptChecks {
 }
 
 /// The web page.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UiConfig {
     /// Whether the web page is served.
     pub enabled: bool,

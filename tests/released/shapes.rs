@@ -1,7 +1,7 @@
 //! Public types keep the fields and variants of version 0.1. The compiler checks this: the patterns
 //! have no `..` and no catch-all arm. Do not extend them; put new data in a new type.
 
-use quorate::config::{Ports, TlsBlock, TlsBlocks};
+use quorate::config::{Config, Group, Kind, Loaded, Ports, TlsBlock, TlsBlocks};
 use quorate::http::{ClientError, SourceJson, WhyJson};
 use quorate::why::{Report, Source};
 
@@ -12,6 +12,7 @@ macro_rules! has_fields {
     };
 }
 
+has_fields!(Loaded: config, warnings);
 has_fields!(Ports: server, serf_lan, http);
 has_fields!(TlsBlock: ca_file, cert_file, key_file, min_version, verify_incoming, verify_outgoing,
     verify_server_hostname);
@@ -41,3 +42,35 @@ const _: fn(&ClientError) = |error| match error {
     | ClientError::Status { status: _, body: _ }
     | ClientError::Shape { url: _, why: _ } => {}
 };
+
+const _: fn(Kind) = |kind| match kind {
+    Kind::Switch | Kind::Integer | Kind::Text | Kind::Duration | Kind::List | Kind::Map => {}
+};
+
+const _: fn(Group) = |group| match group {
+    Group::Identity
+    | Group::Founding
+    | Group::Joining
+    | Group::Trust
+    | Group::Addresses
+    | Group::Consensus
+    | Group::Leaving
+    | Group::Logging => {}
+};
+
+/// Compiles only if the struct has at least these fields and allows `..base`, which a private field
+/// or `#[non_exhaustive]` would forbid.
+macro_rules! keeps_fields {
+    ($name:ident: $($field:ident),+) => {
+        const _: fn($name, $name) -> $name =
+            |$name { $($field,)+ .. }, base| $name { $($field,)+ ..base };
+    };
+}
+
+// The one exception to the rule above: `Config` gains a field for each new setting.
+keeps_fields!(Config: node_name, node_id, datacenter, node_meta, data_dir, pid_file, dev, mode,
+    bootstrap, bootstrap_expect, bootstrap_safety, retry_join, retry_interval, retry_max,
+    start_join, rejoin_after_leave, reconnect_timeout, encrypt, encrypt_accept, tls, bind_addr,
+    advertise_addr, client_addrs, ports, raft_multiplier, rpc_hold_timeout, raft_snapshot_threshold,
+    raft_trailing_logs, autopilot, leave_drain_time, server_rejoin_age_max, leave_on_terminate,
+    skip_leave_on_interrupt, log_level, log_json);

@@ -93,10 +93,8 @@ async fn the_page_on_compatibility_has_every_command_and_flag() {
         let has_settings = matches!(name.as_str(), "agent" | "config explain");
         let mut flags = Vec::new();
         for arg in command.get_arguments() {
-            let is_setting = has_settings
-                && crate::config::SETTINGS
-                    .iter()
-                    .any(|it| it.flag == arg.get_long());
+            let is_setting =
+                has_settings && crate::config::settings::all().any(|it| it.flag == arg.get_long());
             let Some(flag) = flag(arg).filter(|_| !is_setting) else {
                 continue;
             };

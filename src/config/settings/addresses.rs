@@ -1,160 +1,302 @@
 //! Settings for listening addresses and ports.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+
 use serde_json::json;
 
-use super::setting::Group::Addresses;
-use super::setting::{Kind, Setting};
+use super::field::Plain as _;
+use super::reader::Reader;
+use crate::config::http::UNIX;
+use crate::config::{ApiAddress, ConfigError};
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "bind_addr",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.bind_addr),
-        "IP address that gossip and the server port listen on. With -dev, 127.0.0.1. All addresses \
-         may be templates such as {{ GetPrivateIP }} or {{ GetInterfaceIP \"eth0\" }}.",
-    )
-    .flag("bind")
-    .default("0.0.0.0"),
-    Setting::new(
-        "advertise_addr",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.advertise_addr),
-        "IP address at which other agents reach this one. Without it, bind_addr; if that is \
-         0.0.0.0, the machine's only private IPv4 address; if ::, its only public IPv6 address.",
-    )
-    .flag("advertise"),
-    Setting::new(
-        "advertise_addr_ipv4",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.tagged_addresses.get("lan_ipv4")),
-        "IPv4 address that the catalogue shows as lan_ipv4, if it differs from advertise_addr.",
-    ),
-    Setting::new(
-        "advertise_addr_ipv6",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.tagged_addresses.get("lan_ipv6")),
-        "IPv6 address that the catalogue shows as lan_ipv6, if it differs from advertise_addr.",
-    ),
-    Setting::new(
-        "advertise_addr_wan",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.tagged_addresses.get("wan")),
-        "Address of this node for other networks, which the catalogue shows as wan. Without it, \
-         advertise_addr.",
-    )
-    .flag("advertise-wan"),
-    Setting::new(
-        "advertise_addr_wan_ipv4",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.tagged_addresses.get("wan_ipv4")),
-        "The same, shown as wan_ipv4.",
-    ),
-    Setting::new(
-        "advertise_addr_wan_ipv6",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.tagged_addresses.get("wan_ipv6")),
-        "The same, shown as wan_ipv6.",
-    ),
-    Setting::new(
-        "tagged_addresses",
-        Kind::Map,
-        Addresses,
-        |c| json!(c.tagged_addresses),
-        "More addresses of this node for the catalogue, with names of your choice.",
-    ),
-    Setting::new(
-        "client_addr",
-        Kind::Text,
-        Addresses,
-        |c| json!(joined(&c.client_addrs)),
-        "IP addresses that the HTTP API and DNS listen on, separated by spaces.",
-    )
-    .flag("client")
-    .default("127.0.0.1"),
-    Setting::new(
-        "serf_lan",
-        Kind::Text,
-        Addresses,
-        |c| json!(c.serf_lan_addr),
-        "IP address that gossip listens on. Without it, bind_addr.",
-    )
-    .flag("serf-lan-bind"),
-    Setting::new(
-        "ports.server",
-        Kind::Integer,
-        Addresses,
-        |c| json!(c.ports.server),
-        "Port for requests and raft between agents. 0: any free port.",
-    )
-    .flag("server-port")
-    .default("8300"),
-    Setting::new(
-        "ports.serf_lan",
-        Kind::Integer,
-        Addresses,
-        |c| json!(c.ports.serf_lan),
-        "Port for gossip, over TCP and UDP. 0: any free port.",
-    )
-    .flag("serf-lan-port")
-    .default("8301"),
-    Setting::new(
-        "ports.http",
-        Kind::Integer,
-        Addresses,
-        |c| json!(c.ports.http.map_or(-1, i32::from)),
-        "Port for the HTTP API. -1: none. 0: any free port.",
-    )
-    .flag("http-port")
-    .default("8500"),
-    Setting::new(
-        "ports.https",
-        Kind::Integer,
-        Addresses,
-        |c| json!(c.https_port.map_or(-1, i32::from)),
-        "Port for the HTTP API over TLS. -1: none. Needs cert_file and key_file in tls.https or tls.defaults.",
-    )
-    .flag("https-port")
-    .default("-1"),
-    Setting::new(
-        "ports.dns",
-        Kind::Integer,
-        Addresses,
-        |c| json!(c.dns.port.map_or(-1, i32::from)),
-        "Port for DNS, over UDP and TCP. -1: none. 0: any free port.",
-    )
-    .flag("dns-port")
-    .default("8600"),
-    Setting::new(
-        "addresses.http",
-        Kind::Text,
-        Addresses,
-        |c| json!(joined(&c.http_addrs)),
-        "IP addresses that the HTTP API listens on, and unix sockets such as \
-         unix:///run/consul.sock, separated by spaces. Without it, client_addr.",
-    ),
-    Setting::new(
-        "addresses.https",
-        Kind::Text,
-        Addresses,
-        |c| json!(joined(&c.https_addrs)),
-        "The same for the API over TLS.",
-    ),
-    Setting::new(
-        "addresses.dns",
-        Kind::Text,
-        Addresses,
-        |c| json!(joined(&c.dns.addrs)),
-        "IP addresses that DNS listens on, separated by spaces. Without it, client_addr.",
-    ),
-];
+settings! {
+    /// IP address that gossip and the server port listen on. With -dev, 127.0.0.1. All addresses
+    /// may be templates such as {{ GetPrivateIP }} or {{ GetInterfaceIP "eth0" }}.
+    "bind_addr" => bind_addr = bind_addr, flag("bind"), default("0.0.0.0"), dev("127.0.0.1");
+
+    /// IP address at which other agents reach this one. Without it, bind_addr; if that is 0.0.0.0,
+    /// the machine's only private IPv4 address; if ::, its only public IPv6 address.
+    "advertise_addr" => advertise_addr = advertise_addr, flag("advertise");
+
+    /// IPv4 address that the catalogue shows as lan_ipv4, if it differs from advertise_addr.
+    "advertise_addr_ipv4" => tagged_addresses = |it| tag(it, "lan_ipv4"),
+        written_as_string, show(|c| json!(c.tagged_addresses.get("lan_ipv4")));
+
+    /// IPv6 address that the catalogue shows as lan_ipv6, if it differs from advertise_addr.
+    "advertise_addr_ipv6" => tagged_addresses = |it| tag(it, "lan_ipv6"),
+        written_as_string, show(|c| json!(c.tagged_addresses.get("lan_ipv6")));
+
+    /// Address of this node for other networks, which the catalogue shows as wan. Without it,
+    /// advertise_addr.
+    "advertise_addr_wan" => tagged_addresses = |it| tag(it, "wan"),
+        flag("advertise-wan"), written_as_string, show(|c| json!(c.tagged_addresses.get("wan")));
+
+    /// The same, shown as wan_ipv4.
+    "advertise_addr_wan_ipv4" => tagged_addresses = |it| tag(it, "wan_ipv4"),
+        written_as_string, show(|c| json!(c.tagged_addresses.get("wan_ipv4")));
+
+    /// The same, shown as wan_ipv6.
+    "advertise_addr_wan_ipv6" => tagged_addresses = |it| tag(it, "wan_ipv6"),
+        written_as_string, show(|c| json!(c.tagged_addresses.get("wan_ipv6")));
+
+    /// More addresses of this node for the catalogue, with names of your choice.
+    "tagged_addresses" => tagged_addresses = tagged_addresses;
+
+    /// IP addresses that the HTTP API and DNS listen on, separated by spaces.
+    "client_addr" => client_addrs = client_addrs,
+        flag("client"), default("127.0.0.1"), written_as_string,
+        show(|c| json!(joined(&c.client_addrs)));
+
+    /// IP address that gossip listens on. Without it, bind_addr.
+    "serf_lan" => serf_lan_addr = |it| it.template(parse_ip),
+        flag("serf-lan-bind"), show(|c| json!(c.gossip_bind().ip()));
+
+    /// Port for requests and raft between agents. 0: any free port.
+    "ports.server" => ports.server, flag("server-port"), default("8300");
+
+    /// Port for gossip, over TCP and UDP. 0: any free port.
+    "ports.serf_lan" => ports.serf_lan, flag("serf-lan-port"), default("8301");
+
+    /// Port for the HTTP API. -1: none. 0: any free port.
+    "ports.http" => ports.http = optional_port,
+        flag("http-port"), default("8500"), show(|c| json!(c.ports.http.map_or(-1, i32::from)));
+
+    /// Port for the HTTP API over TLS. -1: none. Needs cert_file and key_file in tls.https or
+    /// tls.defaults.
+    "ports.https" => https_port = https_port,
+        flag("https-port"), default("-1"), show(|c| json!(c.https_port.map_or(-1, i32::from)));
+
+    /// Port for DNS, over UDP and TCP. -1: none. 0: any free port.
+    "ports.dns" => dns.port = optional_port,
+        flag("dns-port"), default("8600"), show(|c| json!(c.dns.port.map_or(-1, i32::from)));
+
+    /// IP addresses that the HTTP API listens on, and unix sockets such as unix:///run/consul.sock,
+    /// separated by spaces. Without it, client_addr.
+    "addresses.http" => http_addrs = |it| it.template(parse_api),
+        written_as_string, show(|c| json!(joined(&c.api_addrs(false))));
+
+    /// The same for the API over TLS.
+    "addresses.https" => https_addrs = |it| it.template(parse_api),
+        written_as_string, show(|c| json!(joined(&c.api_addrs(true))));
+
+    /// IP addresses that DNS listens on, separated by spaces. Without it, client_addr.
+    "addresses.dns" => dns.addrs = dns_addrs,
+        written_as_string, show(|c| json!(joined(&c.dns.addrs)));
+}
+
+fn bind_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
+    let machine = it.machine;
+    it.parse_required(|given| match machine.fill(given)?.trim() {
+        "" if given.contains("{{") => Err(machine.lacks()),
+        "" => Err("cannot be empty".to_owned()),
+        text if text.starts_with("unix:") => Err("cannot be a unix socket".to_owned()),
+        text if text.contains(char::is_whitespace) => {
+            Err("cannot contain multiple addresses; client_addr can".to_owned())
+        }
+        text => parse_ip(text),
+    })
+}
+
+fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
+    let given = it.template(|text| {
+        let addr = parse_ip(text)?;
+        if addr.is_unspecified() {
+            let why = "is no address that others can reach: Advertise address cannot be \
+                       0.0.0.0, :: or [::]";
+            return Err(why.to_owned());
+        }
+        Ok(addr)
+    });
+    // After an invalid address, a second error about choosing one would only mislead.
+    let is_valid = !it.report.is_invalid("bind_addr") && !it.report.is_invalid(it.setting.key);
+    given.or_else(|| is_valid.then(|| choose_advertise(it, it.config.bind_addr)))
+}
+
+/// The address to advertise if none was given.
+fn choose_advertise(it: &mut Reader<'_>, bind: IpAddr) -> IpAddr {
+    if !bind.is_unspecified() {
+        return bind;
+    }
+    let (found, none, several) = if bind.is_ipv4() {
+        (
+            it.machine.private_v4(),
+            "No private IPv4 address found",
+            "Multiple private IPv4 addresses found",
+        )
+    } else {
+        (
+            it.machine.public_v6(),
+            "No public IPv6 address found",
+            "Multiple public IPv6 addresses found",
+        )
+    };
+    if let [addr] = found.as_slice() {
+        if addr.is_loopback() {
+            it.report.warn(
+                "this machine has only loopback addresses, so other machines cannot reach this \
+                 agent; restart it when the network is up",
+            );
+        }
+        return *addr;
+    }
+    let text = if found.is_empty() { none } else { several };
+    let addrs: Vec<String> = found.iter().map(ToString::to_string).collect();
+    let listed = if addrs.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", addrs.join(", "))
+    };
+    it.report.error(ConfigError::Address {
+        text,
+        hint: format!(
+            "bind_addr is {bind}, so others need to be told which address to use{listed}: \
+             please configure one with 'bind' and/or 'advertise'"
+        ),
+    });
+    bind
+}
+
+/// Returns the tagged addresses so far, with this setting's address added under `name`.
+fn tag(it: &mut Reader<'_>, name: &str) -> Option<BTreeMap<String, String>> {
+    let addr = it.template(parse_ip)?;
+    let mut all = it.config.tagged_addresses.clone();
+    if name == "wan" {
+        let version = if addr.is_ipv4() { 4 } else { 6 };
+        all.insert(format!("wan_ipv{version}"), addr.to_string());
+    }
+    if name != "wan" || addr != it.config.advertise_addr {
+        all.insert(name.to_owned(), addr.to_string());
+    }
+    Some(all)
+}
+
+/// The `advertise_addr*` settings override entries with the same name, such as `lan_ipv4`.
+fn tagged_addresses(it: &mut Reader<'_>) -> Option<BTreeMap<String, String>> {
+    let mut all = it.map(|name, addr| {
+        if name.contains(char::is_whitespace) {
+            return Err(format!("has a name with a blank, {name:?}"));
+        }
+        Ok(addr.to_owned())
+    })?;
+    all.retain(|name, _| name != "lan" && name != "wan");
+    all.extend(it.config.tagged_addresses.clone());
+    Some(all)
+}
+
+fn client_addrs(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
+    if it.text().is_none() {
+        it.report
+            .warn("client_addr is empty: there is neither an HTTP API nor DNS");
+    }
+    it.template(parse_ips)
+}
+
+fn dns_addrs(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
+    it.template(parse_ips)
+        .or_else(|| Some(it.config.client_addrs.clone()))
+}
+
+/// A port that any negative number turns off.
+fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
+    (it.value()?.to_i128()? >= 0).then(|| u16::read(it).unwrap_or_default())
+}
+
+/// HTTPS needs a certificate. Without one the port stays closed, with a warning; if HTTP is off
+/// too, that is an error.
+fn https_port(it: &mut Reader<'_>) -> Option<u16> {
+    const LACKS: &str = "needs a certificate; set cert_file and key_file in tls.https";
+    let port = optional_port(it).filter(|port| *port > 0)?;
+    let tls = it.config.tls.of_https(&it.config.tls_extras);
+    match (tls.cert_file, it.config.ports.http) {
+        (Some(_), _) => {}
+        (None, None) => it.refuse(it.value()?, LACKS),
+        (None, Some(_)) => it
+            .report
+            .warn(format!("nothing is served over HTTPS: ports.https {LACKS}")),
+    }
+    Some(port)
+}
+
+/// Reports two listeners with the same address.
+pub(super) fn check(it: &mut Reader<'_>) {
+    let config = &it.config;
+    let on = |addrs: &[IpAddr], port: Option<u16>| -> Vec<SocketAddr> {
+        let listener = |addr: &IpAddr| Some(SocketAddr::new(*addr, port?));
+        addrs.iter().filter_map(listener).collect()
+    };
+    let [http, https] = [false, true].map(|is_tls| ips(&config.api_addrs(is_tls)));
+    let all = [
+        ("RPC", "ports.server", vec![config.server_bind()]),
+        ("Serf LAN", "ports.serf_lan", vec![config.gossip_bind()]),
+        ("HTTP", "ports.http", on(&http, config.ports.http)),
+        ("HTTPS", "ports.https", on(&https, config.https_port)),
+        ("DNS", "ports.dns", on(&config.dns.addrs, config.dns.port)),
+    ];
+    let all = all.map(|(name, key, addrs)| addrs.into_iter().map(move |addr| (name, key, addr)));
+    let mut taken: Vec<(&str, &str, SocketAddr)> = Vec::new();
+    for (name, key, addr) in all.into_iter().flatten() {
+        let clash = taken.iter().find(|(_, _, other)| is_same(*other, addr));
+        if let Some((other, other_key, _)) = clash {
+            it.report.error(ConfigError::Conflict {
+                text: format!("{name} address {addr} already configured for {other}"),
+                from: if key == *other_key {
+                    "0.0.0.0 and :: include the other addresses; list only one".to_owned()
+                } else {
+                    format!("give {key} or {other_key} another port")
+                },
+            });
+        }
+        taken.push((name, key, addr));
+    }
+}
+
+/// Whether two listeners would conflict. Port 0 never does.
+fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
+    let is_any = a.ip().is_unspecified() || b.ip().is_unspecified();
+    a.port() != 0 && a.port() == b.port() && (is_any || a.ip() == b.ip())
+}
+
+/// Parses the addresses of the API: IP addresses and unix sockets, separated by white space.
+fn parse_api(text: &str) -> Result<Vec<ApiAddress>, String> {
+    let parse = |word: &str| match word.strip_prefix(UNIX) {
+        Some("") => Err("needs the path of a unix socket, as in unix:///run/api.sock".to_owned()),
+        Some(path) => Ok(ApiAddress::Socket(path.into())),
+        None => parse_ip(word).map(ApiAddress::Ip),
+    };
+    unique_words(text).map(parse).collect()
+}
+
+/// The IP addresses among the API's addresses, without the unix sockets.
+fn ips(addrs: &[ApiAddress]) -> Vec<IpAddr> {
+    let ip = |addr: &ApiAddress| match addr {
+        ApiAddress::Ip(addr) => Some(*addr),
+        ApiAddress::Socket(_) => None,
+    };
+    addrs.iter().filter_map(ip).collect()
+}
+
+/// Parses IP addresses separated by white space.
+fn parse_ips(text: &str) -> Result<Vec<IpAddr>, String> {
+    unique_words(text).map(parse_ip).collect()
+}
+
+/// The words of a text, each once: two templates may produce the same address.
+fn unique_words(text: &str) -> impl Iterator<Item = &str> {
+    let mut seen = BTreeSet::new();
+    text.split_whitespace()
+        .filter(move |word| seen.insert(*word))
+}
+
+/// Parses an IP address. As in Consul, IPv6 may be in brackets.
+pub(super) fn parse_ip(text: &str) -> Result<IpAddr, String> {
+    let bare = text
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'));
+    let addr = IpAddr::from_str(bare.unwrap_or(text));
+    addr.map_err(|_no_address| "must be an ip address".to_owned())
+}
 
 /// Addresses as they are written in a file.
 fn joined(addrs: &[impl ToString]) -> String {

@@ -2,13 +2,9 @@
 //! The text of a verdict completes a sentence: "KEY has no effect: ...", or "KEY = VALUE ..." for
 //! refused settings.
 
-use super::setting::Kind::{Any, Duration, Integer, List, Map, Switch, Text};
-use super::setting::Setting;
+use super::setting::Kind::{Duration, Integer, List, Map, Switch, Text};
 use super::setting::Verdict::{Idle, Missing, Refused};
-
-const fn row(key: &'static str, kind: super::Kind, verdict: super::Verdict) -> Setting {
-    Setting::of_consul(key, kind, verdict)
-}
+use super::setting::{Setting, any, row};
 
 const NO_WAN: &str = "datacenters are independent: there is no WAN pool yet";
 const ENTERPRISE: &str = "it belongs to Consul Enterprise";
@@ -42,13 +38,13 @@ pub(super) const ROWS: &[Setting] = &[
     row("retry_max_wan", Integer, Idle(NO_WAN)).flag("retry-max-wan"),
     row("reconnect_timeout_wan", Duration, Idle(NO_WAN)),
     row("primary_datacenter", Text, Missing(NO_WAN)).holds(&["=datacenter"]).was(&["acl_datacenter"]),
-    row("gossip_wan", Any, Idle(NO_WAN)),
+    any("gossip_wan", Idle(NO_WAN)),
     // Identity.
     row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),
-    row("locality", Any, Idle(ENTERPRISE)),
+    any("locality", Idle(ENTERPRISE)),
     row("partition", Text, Idle(ENTERPRISE)),
     row("segment", Text, Refused("is not supported: network segments belong to Consul Enterprise; remove it")).flag("segment"),
-    row("segments", Any, Refused("is not supported: network segments belong to Consul Enterprise; remove it")),
+    any("segments", Refused("is not supported: network segments belong to Consul Enterprise; remove it")),
     row("read_replica", Switch, Missing("this server votes like the others; read replicas belong to Consul Enterprise"))
         .flag("read-replica")
         .holds(&["false"]),
@@ -56,12 +52,12 @@ pub(super) const ROWS: &[Setting] = &[
         .flag("non-voting-server")
         .holds(&["false"]),
     row("license_path", Text, Idle(ENTERPRISE)),
-    row("reporting", Any, Idle(ENTERPRISE)),
+    any("reporting", Idle(ENTERPRISE)),
     row("audit.enabled", Switch, Missing("there is no audit log; it belongs to Consul Enterprise")).holds(&["false"]),
-    row("audit.sink", Any, Idle(ENTERPRISE)),
+    any("audit.sink", Idle(ENTERPRISE)),
     row("audit.rpc_enabled", Switch, Idle(ENTERPRISE)),
     // Gossip and requests between agents.
-    row("gossip_lan", Any, Missing(OWN_GOSSIP)),
+    any("gossip_lan", Missing(OWN_GOSSIP)),
     row("advertise_reconnect_timeout", Duration, Missing("reconnect_timeout applies to all failed members")),
     row("protocol", Integer, Idle("agents negotiate the version")).flag("protocol"),
     row("limits.rpc_handshake_timeout", Duration, Idle(OWN_RATES)),
@@ -74,13 +70,13 @@ pub(super) const ROWS: &[Setting] = &[
     row("limits.request_limits.write_rate", Text, Idle("see limits.request_limits.mode")),
     row("rpc.enable_streaming", Switch, Idle("blocking queries work without it")),
     row("use_streaming_backend", Switch, Idle("blocking queries work without it")),
-    row("cache", Any, Idle("the cache for ?cached has fixed limits")),
+    any("cache", Idle("the cache for ?cached has fixed limits")),
     // Raft.
     row("raft_protocol", Integer, Refused("is not supported; write 3, or remove it")).flag("raft-protocol").holds(&["3"]),
     row("raft_snapshot_interval", Duration, Idle("snapshots depend on raft_snapshot_threshold, not on time")),
     row("raft_prevote_disabled", Switch, Idle("pre-vote is always on")),
-    row("raft_logstore", Any, Idle(OWN_LOG)),
-    row("raft_boltdb", Any, Idle(OWN_LOG)),
+    any("raft_logstore", Idle(OWN_LOG)),
+    any("raft_boltdb", Idle(OWN_LOG)),
     row("autopilot.disable_upgrade_migration", Switch, Idle(ENTERPRISE)),
     row("autopilot.redundancy_zone_tag", Text, Idle(ENTERPRISE)),
     row("autopilot.upgrade_version_tag", Text, Idle(ENTERPRISE)),
@@ -92,7 +88,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("ui_config.metrics_provider", Text, Missing("the web page has no graphs")),
     row("ui_config.metrics_provider_files", List, Idle("the web page has no graphs")),
     row("ui_config.metrics_provider_options_json", Text, Idle("the web page has no graphs")),
-    row("ui_config.metrics_proxy", Any, Idle("the web page has no graphs")),
+    any("ui_config.metrics_proxy", Idle("the web page has no graphs")),
     row("ui_config.dashboard_url_templates", Map, Missing("the web page links to no dashboards")),
     row("dns_config.use_cache", Switch, Idle(NO_CACHE)),
     row("dns_config.cache_max_age", Duration, Idle(NO_CACHE)),
@@ -101,9 +97,9 @@ pub(super) const ROWS: &[Setting] = &[
     row("disable_update_check", Switch, Idle("no agent asks for newer versions")),
     row("disable_anonymous_signature", Switch, Idle("no agent asks for newer versions")),
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).holds(&["true"]),
-    row("snapshot_agent", Any, Idle("Consul's agent does not read it either")),
+    any("snapshot_agent", Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
-    row("cloud", Any, Missing(NO_CLOUD)).secret(),
+    any("cloud", Missing(NO_CLOUD)).secret(),
     row("log_sublevels", Map, Missing("log_level applies to all parts")),
     // Metrics.
     row("telemetry.disable_per_tenancy_usage_metrics", Switch, Idle(METRICS_AS_THEY_ARE)),
@@ -129,7 +125,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("build_date", Text, Idle(OVERRIDDEN)),
     row("check_deregister_interval_min", Duration, Idle(OVERRIDDEN)),
     row("check_reap_interval", Duration, Idle(OVERRIDDEN)),
-    row("consul", Any, Idle(OVERRIDDEN)),
+    any("consul", Idle(OVERRIDDEN)),
     row("license_poll_base_time", Duration, Idle(OVERRIDDEN)),
     row("license_poll_max_time", Duration, Idle(OVERRIDDEN)),
     row("license_update_base_time", Duration, Idle(OVERRIDDEN)),

@@ -1,15 +1,12 @@
 //! Settings of Consul for ACLs, and for certificates that servers issue.
 
-use super::setting::Kind::{Any, Duration, Integer, List, Switch, Text};
-use super::setting::Setting;
+use super::setting::Kind::{Duration, Integer, List, Switch, Text};
 use super::setting::Verdict::{Idle, Missing, Refused};
-
-const fn row(key: &'static str, kind: super::Kind, verdict: super::Verdict) -> Setting {
-    Setting::of_consul(key, kind, verdict)
-}
+use super::setting::{Setting, any, row};
 
 const NO_ACLS: &str =
     "there are no ACLs yet: every request has all permissions, and tokens are ignored";
+const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
 const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
 const NO_AUTO_CONFIG: &str = "servers distribute no settings";
@@ -58,7 +55,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("acl.tokens.initial_management", Text, Idle(NO_ACLS))
         .secret()
         .was(&["acl_master_token"]),
-    row("acl.tokens.managed_service_provider", Any, Idle(NO_ACLS)).secret(),
+    any("acl.tokens.managed_service_provider", Idle(NO_ACLS)).secret(),
     row("acl.tokens.master", Text, Idle(NO_ACLS)).secret(),
     row("acl.tokens.replication", Text, Idle(NO_ACLS))
         .secret()
@@ -77,7 +74,7 @@ pub(super) const ROWS: &[Setting] = &[
         ),
     )
     .holds(&["false"]),
-    row("auto_config.authorization", Any, Missing(NO_AUTO_CONFIG)),
+    any("auto_config.authorization", Missing(NO_AUTO_CONFIG)),
     row("auto_config.dns_sans", List, Idle(NO_AUTO_CONFIG)),
     row("auto_config.intro_token", Text, Idle(NO_AUTO_CONFIG)).secret(),
     row("auto_config.intro_token_file", Text, Idle(NO_AUTO_CONFIG)),
@@ -91,28 +88,21 @@ pub(super) const ROWS: &[Setting] = &[
     row(
         "tls.defaults.tls_cipher_suites",
         Text,
-        Missing("all supported cipher suites are strong"),
+        Missing(STRONG_CIPHERS),
     )
     .was(&["tls_cipher_suites"]),
     row("tls.defaults.use_auto_cert", Switch, Idle(NO_GRPC)),
     row(
         "tls.internal_rpc.tls_cipher_suites",
         Text,
-        Missing(
-            "all supported cipher suites are \
-                                                             strong",
-        ),
+        Missing(STRONG_CIPHERS),
     ),
     row("tls.internal_rpc.use_auto_cert", Switch, Idle(NO_GRPC)),
     row("tls.https.verify_outgoing", Switch, Idle(NO_CALLS)),
     row("tls.https.verify_server_hostname", Switch, Idle(NO_CALLS)),
-    row(
-        "tls.https.tls_cipher_suites",
-        Text,
-        Missing("all supported cipher suites are strong"),
-    ),
+    row("tls.https.tls_cipher_suites", Text, Missing(STRONG_CIPHERS)),
     row("tls.https.use_auto_cert", Switch, Idle(NO_GRPC)),
-    row("tls.grpc", Any, Idle(NO_GRPC)),
+    any("tls.grpc", Idle(NO_GRPC)),
     row("addresses.grpc", Text, Idle(NO_GRPC)),
     row("addresses.grpc_tls", Text, Idle(NO_GRPC)),
     row("ports.grpc", Integer, Missing(NO_GRPC))

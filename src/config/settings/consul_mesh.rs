@@ -1,12 +1,8 @@
 //! Settings of Consul for the service mesh and cluster peering.
 
-use super::setting::Kind::{Any, Duration, Integer, List, Switch, Text};
-use super::setting::Setting;
+use super::setting::Kind::{Duration, Integer, List, Switch, Text};
 use super::setting::Verdict::{Idle, Missing};
-
-const fn row(key: &'static str, kind: super::Kind, verdict: super::Verdict) -> Setting {
-    Setting::of_consul(key, kind, verdict)
-}
+use super::setting::{Setting, any, row};
 
 const NO_MESH: &str = "there is no service mesh";
 
@@ -16,7 +12,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("connect.ca_provider", Text, Missing(NO_MESH))
         .holds(&["consul"])
         .under("connect.enabled"),
-    row("connect.ca_config", Any, Idle(NO_MESH)).secret(),
+    any("connect.ca_config", Idle(NO_MESH)).secret(),
     row(
         "connect.default_deregister_critical_service_after",
         Duration,
@@ -33,9 +29,8 @@ pub(super) const ROWS: &[Setting] = &[
         Duration,
         Idle(NO_MESH),
     ),
-    row(
+    any(
         "config_entries",
-        Any,
         Missing("there are no config entries, as there is no service mesh"),
     ),
     row("default_intention_policy", Text, Idle(NO_MESH)),
@@ -73,5 +68,5 @@ pub(super) const ROWS: &[Setting] = &[
     row("ports.sidecar_min_port", Integer, Idle(NO_MESH)),
     row("primary_gateways", List, Missing(NO_MESH)).flag("primary-gateway"),
     row("primary_gateways_interval", Duration, Idle(NO_MESH)),
-    row("xds", Any, Idle(NO_MESH)),
+    any("xds", Idle(NO_MESH)),
 ];

@@ -1,190 +1,129 @@
 //! Settings of DNS.
 
-use serde_json::{Value, json};
+use std::net::{SocketAddr, ToSocketAddrs as _};
 
-use super::setting::Group::Dns;
-use super::setting::{Kind, Setting};
-use super::shown;
+use super::addresses::parse_ip;
+use super::reader::{Reader, duration};
+use crate::config::RecursorStrategy;
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "domain",
-        Kind::Text,
-        Dns,
-        |c| json!(c.dns.domain),
-        "Domain that DNS answers for.",
-    )
-    .flag("domain")
-    .default("consul."),
-    Setting::new(
-        "alt_domain",
-        Kind::Text,
-        Dns,
-        |c| json!(c.dns.alt_domain),
-        "One more domain that DNS answers for.",
-    )
-    .flag("alt-domain"),
-    Setting::new(
-        "recursors",
-        Kind::List,
-        Dns,
-        |c| json!(c.dns.recursors),
-        "Name servers for all other names: IP addresses, templates or host names, with a port if \
-         it isn't 53. Host names are resolved at start and reload. Without recursors, \
-         other names are refused.",
-    )
-    .flag("recursor")
-    .reloaded(),
-    Setting::new(
-        "dns_config.allow_stale",
-        Kind::Switch,
-        Dns,
-        |c| json!(c.dns.allow_stale),
-        "Any server may answer, not only the leader.",
-    )
-    .default("true")
-    .reloaded(),
-    Setting::new(
-        "dns_config.max_stale",
-        Kind::Duration,
-        Dns,
-        |c| shown(c.dns.max_stale),
-        "How old the data of the answering server may be; if it is older, the leader is asked.",
-    )
-    .default("87600h")
-    .reloaded(),
-    Setting::new(
-        "dns_config.node_ttl",
-        Kind::Duration,
-        Dns,
-        |c| shown(c.dns.node_ttl),
-        "TTL of a node's records: how long clients may cache them.",
-    )
-    .default("0s")
-    .reloaded(),
-    Setting::new(
-        "dns_config.service_ttl",
-        Kind::Map,
-        Dns,
-        |c| {
-            let times = c.dns.service_ttl.iter();
-            Value::Object(
-                times
-                    .map(|(name, time)| (name.clone(), shown(*time)))
-                    .collect(),
-            )
-        },
-        "TTL of a service's records, by the name of the service. \"web*\" means all services whose \
-         names begin with web, and \"*\" all others.",
-    )
-    .reloaded(),
-    Setting::new(
-        "dns_config.only_passing",
-        Kind::Switch,
-        Dns,
-        |c| json!(c.dns.only_passing),
-        "Leave out instances with a warning too, not only critical ones.",
-    )
-    .default("false")
-    .reloaded(),
-    Setting::new(
-        "dns_config.udp_answer_limit",
-        Kind::Integer,
-        Dns,
-        |c| json!(c.dns.udp_answer_limit),
-        "The most answers over UDP to a client that does not state a size (EDNS).",
-    )
-    .default("3")
-    .reloaded(),
-    Setting::new(
-        "dns_config.a_record_limit",
-        Kind::Integer,
-        Dns,
-        |c| json!(c.dns.a_record_limit),
-        "The most addresses in any answer. 0: no limit.",
-    )
-    .default("0")
-    .reloaded(),
-    Setting::new(
-        "dns_config.enable_truncate",
-        Kind::Switch,
-        Dns,
-        |c| json!(c.dns.enable_truncate),
-        "Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP.",
-    )
-    .default("false")
-    .reloaded(),
-    Setting::new(
-        "dns_config.disable_compression",
-        Kind::Switch,
-        Dns,
-        |c| json!(c.dns.disable_compression),
-        "Write every name in an answer in full, without compression.",
-    )
-    .default("false")
-    .reloaded(),
-    Setting::new(
-        "dns_config.recursor_timeout",
-        Kind::Duration,
-        Dns,
-        |c| shown(c.dns.recursor_timeout),
-        "How long to wait for a recursor before the next one is asked.",
-    )
-    .default("2s")
-    .reloaded(),
-    Setting::new(
-        "dns_config.recursor_strategy",
-        Kind::Text,
-        Dns,
-        |c| json!(c.dns.recursor_strategy.as_str()),
-        "Which recursor is asked first: sequential (the first of the list) or random.",
-    )
-    .default("sequential")
-    .reloaded(),
-    Setting::new(
-        "dns_config.enable_additional_node_meta_txt",
-        Kind::Switch,
-        Dns,
-        |c| json!(c.dns.enable_additional_node_meta_txt),
-        "Add node_meta as additional TXT records to answers about nodes and to SRV answers.",
-    )
-    .default("true")
-    .reloaded(),
-    Setting::new(
-        "dns_config.soa.refresh",
-        Kind::Integer,
-        Dns,
-        |c| json!(c.dns.soa.refresh),
-        "Refresh time in the SOA record, in seconds.",
-    )
-    .default("3600")
-    .reloaded(),
-    Setting::new(
-        "dns_config.soa.retry",
-        Kind::Integer,
-        Dns,
-        |c| json!(c.dns.soa.retry),
-        "Retry time in the SOA record, in seconds.",
-    )
-    .default("600")
-    .reloaded(),
-    Setting::new(
-        "dns_config.soa.expire",
-        Kind::Integer,
-        Dns,
-        |c| json!(c.dns.soa.expire),
-        "Expiry time in the SOA record, in seconds.",
-    )
-    .default("86400")
-    .reloaded(),
-    Setting::new(
-        "dns_config.soa.min_ttl",
-        Kind::Integer,
-        Dns,
-        |c| json!(c.dns.soa.min_ttl),
-        "How long clients may cache that a name does not exist, in seconds.",
-    )
-    .default("0")
-    .reloaded(),
-];
+/// The default port of a recursor.
+const DNS_PORT: u16 = 53;
+
+settings! {
+    /// Domain that DNS answers for.
+    "domain" => dns.domain = |it| it.parse(domain), flag("domain"), default("consul.");
+
+    /// One more domain that DNS answers for.
+    "alt_domain" => dns.alt_domain = |it| it.parse(domain), flag("alt-domain");
+
+    /// Name servers for all other names: IP addresses, templates or host names, with a port if it
+    /// isn't 53. Host names are resolved at start and reload. Without recursors, other names are
+    /// refused.
+    "recursors" => dns.recursors = recursors, flag("recursor"), reloaded;
+
+    /// Any server may answer, not only the leader.
+    "dns_config.allow_stale" => dns.allow_stale, default("true"), reloaded;
+
+    /// How old the data of the answering server may be; if it is older, the leader is asked.
+    "dns_config.max_stale" => dns.max_stale, default("87600h"), reloaded;
+
+    /// TTL of a node's records: how long clients may cache them.
+    "dns_config.node_ttl" => dns.node_ttl, default("0s"), reloaded;
+
+    /// TTL of a service's records, by the name of the service. "web*" means all services whose
+    /// names begin with web, and "*" all others.
+    "dns_config.service_ttl" => dns.service_ttl = |it| it.map(|_, text| duration(text)), reloaded;
+
+    /// Leave out instances with a warning too, not only critical ones.
+    "dns_config.only_passing" => dns.only_passing, default("false"), reloaded;
+
+    /// The most answers over UDP to a client that does not state a size (EDNS).
+    "dns_config.udp_answer_limit" => dns.udp_answer_limit, default("3"), reloaded;
+
+    /// The most addresses in any answer. 0: no limit.
+    "dns_config.a_record_limit" => dns.a_record_limit, default("0"), reloaded;
+
+    /// Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP.
+    "dns_config.enable_truncate" => dns.enable_truncate, default("false"), reloaded;
+
+    /// Write every name in an answer in full, without compression.
+    "dns_config.disable_compression" => dns.disable_compression, default("false"), reloaded;
+
+    /// How long to wait for a recursor before the next one is asked.
+    "dns_config.recursor_timeout" => dns.recursor_timeout, default("2s"), reloaded, zero_is_default;
+
+    /// Which recursor is asked first: sequential (the first of the list) or random.
+    "dns_config.recursor_strategy" => dns.recursor_strategy = |it| it.parse(strategy),
+        default("sequential"), reloaded;
+
+    /// Add node_meta as additional TXT records to answers about nodes and to SRV answers.
+    "dns_config.enable_additional_node_meta_txt" => dns.enable_additional_node_meta_txt,
+        default("true"), reloaded;
+
+    /// Refresh time in the SOA record, in seconds.
+    "dns_config.soa.refresh" => dns.soa.refresh, default("3600"), reloaded;
+
+    /// Retry time in the SOA record, in seconds.
+    "dns_config.soa.retry" => dns.soa.retry, default("600"), reloaded;
+
+    /// Expiry time in the SOA record, in seconds.
+    "dns_config.soa.expire" => dns.soa.expire, default("86400"), reloaded;
+
+    /// How long clients may cache that a name does not exist, in seconds.
+    "dns_config.soa.min_ttl" => dns.soa.min_ttl, default("0"), reloaded;
+}
+
+fn domain(text: &str) -> Result<String, &'static str> {
+    let name = text.trim_matches('.').to_lowercase();
+    let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let is_label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(is_good);
+    if name.split('.').all(is_label) {
+        Ok(format!("{name}."))
+    } else {
+        Err("is not a valid domain; use letters, digits, - and _, separated by dots")
+    }
+}
+
+fn strategy(word: &str) -> Result<RecursorStrategy, &'static str> {
+    RecursorStrategy::from_word(word).ok_or("is not known; take sequential or random")
+}
+
+/// The recursors, with templates expanded and host names resolved.
+fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
+    let mut found = Vec::new();
+    for value in it.elements()? {
+        let filled = it.accept(value, it.machine.fill(value.as_str().unwrap_or_default()));
+        for text in filled.unwrap_or_default().split_whitespace() {
+            let bare = parse_ip(text).map(|ip| SocketAddr::new(ip, DNS_PORT));
+            let written = bare.or_else(|_| text.parse()).ok();
+            match written.or_else(|| resolve_recursor(it, text)) {
+                Some(addr) if addr.ip().is_unspecified() => it.refuse(
+                    value,
+                    "cannot be reached; write the address of a name server",
+                ),
+                Some(addr) if !found.contains(&addr) => found.push(addr),
+                _ => {}
+            }
+        }
+    }
+    Some(found)
+}
+
+/// Resolves `host` or `host:port`, preferring IPv4 as Consul does. A failure is only a warning:
+/// this agent may be the machine's name server, and then has to start without one.
+fn resolve_recursor(it: &mut Reader<'_>, text: &str) -> Option<SocketAddr> {
+    if it.machine.is_any {
+        return None;
+    }
+    let found = if text.contains(':') {
+        text.to_socket_addrs()
+    } else {
+        (text, DNS_PORT).to_socket_addrs()
+    };
+    let found = found.inspect_err(|why| {
+        it.report.warn(format!(
+            "recursors: {text:?} is left out until a reload: {why}; write its IP address"
+        ));
+    });
+    found.ok()?.min_by_key(SocketAddr::is_ipv6)
+}

@@ -1,53 +1,141 @@
 //! Settings of the bootstrap.
 
+use figment::value::Value;
 use serde_json::json;
 
-use super::setting::Group::Founding;
-use super::setting::{Kind, Setting};
-use crate::config::Mode;
+use super::reader::Reader;
+use crate::bootstrap::MEMBERS_MAX;
+use crate::config::merged::plain_text;
+use crate::config::{BootstrapSafety, ConfigError, Mode};
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "server",
-        Kind::Switch,
-        Founding,
-        |c| json!(c.mode == Mode::Server),
-        "Run as a server, which stores the state and takes part in consensus. Without it, the \
-         agent is a client.",
-    )
-    .flag("server")
-    .default("false"),
-    Setting::new(
-        "bootstrap_expect",
-        Kind::Integer,
-        Founding,
-        |c| json!(c.bootstrap_expect.unwrap_or_default()),
-        "Number of servers that create the cluster together, the same on each of them. 0: this \
-         server creates no cluster and waits to be added to one. 1: this server creates a cluster \
-         alone, after every address in retry_join has answered; -bootstrap does not wait for \
-         silent addresses.",
-    )
-    .flag("bootstrap-expect")
-    .default("0"),
-    Setting::new(
-        "bootstrap",
-        Kind::Switch,
-        Founding,
-        |c| json!(c.bootstrap),
-        "Create a cluster alone. Set it on one server of a cluster only.",
-    )
-    .flag("bootstrap")
-    .default("false"),
-    Setting::new(
-        "bootstrap_safety",
-        Kind::Text,
-        Founding,
-        |c| json!(c.bootstrap_safety.as_str()),
-        "What is needed to create a cluster: majority (more than half of all possible servers \
-         agree), strict (in addition every listed address answers and no member is down), or open \
-         (as in Consul: servers that don't answer are ignored).",
-    )
-    .flag("bootstrap-safety")
-    .default("majority"),
-];
+/// Consul's page about the number of servers, which its warnings mention.
+const SIZES_PAGE: &str =
+    "https://developer.hashicorp.com/consul/docs/reference/architecture/capacity";
+
+settings! {
+    /// Run as a server, which stores the state and takes part in consensus. Without it, the agent
+    /// is a client.
+    "server" => mode = |it| it.is_on().then_some(Mode::Server),
+        flag("server"), default("false"), dev("true");
+
+    /// Number of servers that create the cluster together, the same on each of them. 0: this server
+    /// creates no cluster and waits to be added to one. 1: this server creates a cluster alone,
+    /// after every address in retry_join has answered; -bootstrap does not wait for silent
+    /// addresses.
+    "bootstrap_expect" => bootstrap_expect = expected_servers,
+        flag("bootstrap-expect"), default("0"),
+        show(|c| json!(c.bootstrap_expect.unwrap_or_default()));
+
+    /// Create a cluster alone. Set it on one server of a cluster only.
+    "bootstrap" => bootstrap, flag("bootstrap"), default("false");
+
+    /// What is needed to create a cluster: majority (more than half of all possible servers agree),
+    /// strict (in addition every listed address answers and no member is down), or open (as in
+    /// Consul: servers that don't answer are ignored).
+    "bootstrap_safety" => bootstrap_safety = |it| it.parse(safety),
+        flag("bootstrap-safety"), default("majority");
+}
+
+/// Zero means that the setting is off. [`check`] reports numbers that are out of range.
+fn expected_servers(it: &mut Reader<'_>) -> Option<u32> {
+    let number = u32::try_from(it.value()?.to_i128()?).ok();
+    number.filter(|number| *number > 0 && !it.merged.is_on("bootstrap"))
+}
+
+fn safety(word: &str) -> Result<BootstrapSafety, &'static str> {
+    BootstrapSafety::from_word(word).ok_or("is not known; take majority, strict or open")
+}
+
+/// Checks the combination of these settings. Rules, order and messages are Consul's.
+pub(super) fn check(it: &mut Reader<'_>) {
+    let (is_server, bootstrap) = (it.merged.is_on("server"), it.merged.is_on("bootstrap"));
+    let number = it.merged.find("bootstrap_expect").and_then(Value::to_i128);
+    let number = number.unwrap_or_default();
+    check_conflicts(it, is_server, bootstrap, number);
+    match u32::try_from(number) {
+        Ok(0) | Err(_) => {}
+        Ok(1) => it.report.warn(
+            "bootstrap_expect is set to 1: this server founds a cluster alone, unless its \
+             sources list others that do not answer",
+        ),
+        Ok(expect) => warn_of_size(it, expect),
+    }
+    if bootstrap {
+        it.report
+            .warn("bootstrap = true: do not enable unless necessary");
+    }
+}
+
+/// Reports all contradictions, in Consul's order.
+fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number: i128) {
+    let [expect, alone, server] =
+        ["bootstrap_expect", "bootstrap", "server"].map(|key| origin(it, key));
+    let (has_many, is_alone) = (number > 1, bootstrap || number == 1);
+    let alone_key = if bootstrap {
+        "bootstrap"
+    } else {
+        "bootstrap_expect"
+    };
+    let why_alone = origin(it, alone_key);
+    let rows = [
+        (
+            is_alone && !is_server,
+            "'bootstrap = true' requires 'server = true'".to_owned(),
+            format!("{why_alone}, {server}; give -server, or take {alone_key} away"),
+        ),
+        (
+            number < 0,
+            format!("bootstrap_expect cannot be {number}. Must be greater than or equal to zero"),
+            expect.clone(),
+        ),
+        (
+            usize::try_from(number).is_ok_and(|number| number > MEMBERS_MAX),
+            format!("bootstrap_expect cannot be {number}. Must not be above {MEMBERS_MAX}"),
+            expect.clone(),
+        ),
+        (
+            has_many && !is_server,
+            "'bootstrap_expect > 0' requires 'server = true'".to_owned(),
+            format!("{expect}, {server}; give -server, or take bootstrap_expect away"),
+        ),
+        (
+            has_many && it.config.dev,
+            "'bootstrap_expect > 0' not allowed in dev mode".to_owned(),
+            format!("{expect}, -dev; take one of them away"),
+        ),
+        (
+            has_many && bootstrap,
+            "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive".to_owned(),
+            format!("{expect}, {alone}; take bootstrap away"),
+        ),
+    ];
+    for (is_wrong, text, from) in rows {
+        if is_wrong {
+            it.report.error(ConfigError::Conflict { text, from });
+        }
+    }
+}
+
+/// A setting with its value and place, for a message about several settings.
+fn origin(it: &Reader<'_>, key: &str) -> String {
+    it.merged.find(key).map_or_else(String::new, |value| {
+        let place = it.merged.place(value);
+        format!("{key} = {} from {place}", plain_text(value))
+    })
+}
+
+fn warn_of_size(it: &mut Reader<'_>, expect: u32) {
+    if expect == 2 {
+        it.report.warn(format!(
+            "bootstrap_expect = 2: A cluster with 2 servers will provide no failure \
+             tolerance. See {SIZES_PAGE}"
+        ));
+    } else if expect.is_multiple_of(2) {
+        it.report.warn(format!(
+            "bootstrap_expect is even number: A cluster with an even number of servers does \
+             not achieve optimum fault tolerance. See {SIZES_PAGE}"
+        ));
+    }
+    it.report
+        .warn(format!("bootstrap_expect > 0: expecting {expect} servers"));
+}

@@ -1,163 +1,138 @@
 //! Settings of the HTTP API and the web page.
 
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 use serde_json::json;
 
-use super::setting::Group::Http;
-use super::setting::{Kind, Setting};
-use super::shown;
+use super::field::Plain as _;
+use super::reader::Reader;
+use crate::config::WRITE_BYTES_MAX;
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "ui_config.enabled",
-        Kind::Switch,
-        Http,
-        |c| json!(c.ui.enabled),
-        "Show the web page. With -dev, true.",
-    )
-    .flag("ui")
-    .default("false")
-    .was(&["ui"]),
-    Setting::new(
-        "ui_config.content_path",
-        Kind::Text,
-        Http,
-        |c| json!(c.ui.content_path),
-        "Path of the web page: letters, digits, -, _ and /.",
-    )
-    .flag("ui-content-path")
-    .default("/ui/")
-    .was(&["ui_content_path"]),
-    Setting::new(
-        "ui_config.label",
-        Kind::Text,
-        Http,
-        |c| json!(c.ui.label),
-        "Name of this cluster on the web page.",
-    ),
-    Setting::new(
-        "http_config.response_headers",
-        Kind::Map,
-        Http,
-        |c| json!(c.http.response_headers),
-        "Headers for every answer of the API and the web page, such as \
-         Access-Control-Allow-Origin. They don't replace the agent's own headers.",
-    ),
-    Setting::new(
-        "http_config.block_endpoints",
-        Kind::List,
-        Http,
-        |c| json!(c.http.block_endpoints),
-        "Paths of the API that are refused, including everything below them, such as \
-         /v1/agent/self.",
-    ),
-    Setting::new(
-        "http_config.allow_write_http_from",
-        Kind::List,
-        Http,
-        |c| {
-            let networks = c.http.allow_write_from.iter();
-            networks.map(ToString::to_string).collect()
-        },
-        "Networks whose clients may write through the API, such as 127.0.0.0/8. Other clients, and \
-         those of unix sockets, may only read. Without it, all clients may write.",
-    )
-    .flag("allow-write-http-from"),
-    Setting::new(
-        "http_config.use_cache",
-        Kind::Switch,
-        Http,
-        |c| json!(c.http.use_cache),
-        "Answer requests with ?cached from the agent's cache.",
-    )
-    .default("true"),
-    Setting::new(
-        "limits.http_max_conns_per_client",
-        Kind::Integer,
-        Http,
-        |c| json!(c.http.max_conns_per_client),
-        "The most connections to the API from one address. 0: no limit.",
-    )
-    .default("200")
-    .reloaded(),
-    Setting::new(
-        "limits.https_handshake_timeout",
-        Kind::Duration,
-        Http,
-        |c| shown(c.http.handshake_within),
-        "Time limit for the TLS handshake of an API client.",
-    )
-    .default("5s"),
-    Setting::new(
-        "limits.kv_max_value_size",
-        Kind::Integer,
-        Http,
-        |c| json!(c.http.max_value_bytes),
-        "The largest value in the key-value store, in bytes; at most 4 MiB less 64 KiB.",
-    )
-    .default("524288"),
-    Setting::new(
-        "limits.txn_max_req_len",
-        Kind::Integer,
-        Http,
-        |c| json!(c.http.max_txn_bytes),
-        "The largest transaction, in bytes; limits.kv_max_value_size if that is larger.",
-    )
-    .default("524288"),
-    Setting::new(
-        "default_query_time",
-        Kind::Duration,
-        Http,
-        |c| shown(c.http.default_wait),
-        "How long a blocking query waits if it does not say.",
-    )
-    .flag("default-query-time")
-    .default("300s"),
-    Setting::new(
-        "max_query_time",
-        Kind::Duration,
-        Http,
-        |c| shown(c.http.max_wait),
-        "The longest time that a blocking query waits.",
-    )
-    .flag("max-query-time")
-    .default("600s"),
-    Setting::new(
-        "enable_debug",
-        Kind::Switch,
-        Http,
-        |c| json!(c.http.enable_debug),
-        "Serve profiles of processor time and memory at /debug/pprof/.",
-    )
-    .default("false"),
-    Setting::new(
-        "discovery_max_stale",
-        Kind::Duration,
-        Http,
-        |c| shown(c.http.discovery_max_stale),
-        "How old an answer about nodes and services may be if the query does not say; then any \
-         server may answer. 0s: only the leader answers.",
-    )
-    .default("0s"),
-    Setting::new(
-        "unix_sockets.user",
-        Kind::Text,
-        Http,
-        |c| json!(c.unix_sockets.user),
-        "Owner of the API's unix sockets: a name or an id.",
-    ),
-    Setting::new(
-        "unix_sockets.group",
-        Kind::Text,
-        Http,
-        |c| json!(c.unix_sockets.group),
-        "Group of the API's unix sockets: a name or an id.",
-    ),
-    Setting::new(
-        "unix_sockets.mode",
-        Kind::Text,
-        Http,
-        |c| json!(c.unix_sockets.mode.map(|mode| format!("{mode:04o}"))),
-        "Permissions of the API's unix sockets, as octal digits such as 0660.",
-    ),
-];
+/// The largest configurable value: together with its key it must fit into one write.
+const VALUE_BYTES_MAX: usize = WRITE_BYTES_MAX - (64 << 10);
+
+settings! {
+    /// Show the web page. With -dev, true.
+    "ui_config.enabled" => ui.enabled = has_page,
+        flag("ui"), default("false"), was(&["ui"]), dev("true");
+
+    /// Path of the web page: letters, digits, -, _ and /.
+    "ui_config.content_path" => ui.content_path = |it| it.parse(content_path),
+        flag("ui-content-path"), default("/ui/"), was(&["ui_content_path"]);
+
+    /// Name of this cluster on the web page.
+    "ui_config.label" => ui.label;
+
+    /// Headers for every answer of the API and the web page, such as Access-Control-Allow-Origin.
+    /// They don't replace the agent's own headers.
+    "http_config.response_headers" => http.response_headers = |it| it.map(header);
+
+    /// Paths of the API that are refused, including everything below them, such as /v1/agent/self.
+    "http_config.block_endpoints" => http.block_endpoints = |it| it.list(path_prefix);
+
+    /// Networks whose clients may write through the API, such as 127.0.0.0/8. Other clients, and
+    /// those of unix sockets, may only read. Without it, all clients may write.
+    "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(network),
+        flag("allow-write-http-from");
+
+    /// Answer requests with ?cached from the agent's cache.
+    "http_config.use_cache" => http.use_cache, default("true");
+
+    /// The most connections to the API from one address. 0: no limit.
+    "limits.http_max_conns_per_client" => http.max_conns_per_client = |it| it.limit::<usize>(),
+        default("200"), reloaded;
+
+    /// Time limit for the TLS handshake of an API client.
+    "limits.https_handshake_timeout" => http.handshake_within, default("5s");
+
+    /// The largest value in the key-value store, in bytes; at most 4 MiB less 64 KiB.
+    "limits.kv_max_value_size" => http.max_value_bytes = size, default("524288");
+
+    /// The largest transaction, in bytes; limits.kv_max_value_size if that is larger.
+    "limits.txn_max_req_len" => http.max_txn_bytes = size, default("524288");
+
+    /// How long a blocking query waits if it does not say.
+    "default_query_time" => http.default_wait, flag("default-query-time"), default("300s");
+
+    /// The longest time that a blocking query waits.
+    "max_query_time" => http.max_wait, flag("max-query-time"), default("600s");
+
+    /// Serve profiles of processor time and memory at /debug/pprof/.
+    "enable_debug" => http.enable_debug, default("false"), dev("true");
+
+    /// How old an answer about nodes and services may be if the query does not say; then any server
+    /// may answer. 0s: only the leader answers.
+    "discovery_max_stale" => http.discovery_max_stale, default("0s");
+
+    /// Owner of the API's unix sockets: a name or an id.
+    "unix_sockets.user" => unix_sockets.user;
+
+    /// Group of the API's unix sockets: a name or an id.
+    "unix_sockets.group" => unix_sockets.group;
+
+    /// Permissions of the API's unix sockets, as octal digits such as 0660.
+    "unix_sockets.mode" => unix_sockets.mode = |it| it.parse(mode),
+        written_as_string, show(|c| json!(c.unix_sockets.mode.map(|mode| format!("{mode:04o}"))));
+}
+
+/// `ui_config.dir` shows that the operator wants a web page, so it enables the built-in page.
+fn has_page(it: &mut Reader<'_>) -> Option<bool> {
+    Some(bool::read(it)? || it.merged.text("ui_config.dir").is_some())
+}
+
+fn content_path(text: &str) -> Result<String, &'static str> {
+    let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '/');
+    let parts: Vec<&str> = text.split('/').filter(|part| !part.is_empty()).collect();
+    let is_version = |part: &str| {
+        let digits = part.strip_prefix('v').unwrap_or_default();
+        !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
+    };
+    if !text.chars().all(is_good) {
+        Err("has other characters than letters, digits, -, _ and /")
+    } else if parts.first().is_none_or(|part| is_version(part)) {
+        Err("is where the API is; take another path, such as /ui/")
+    } else {
+        Ok(format!("/{}/", parts.join("/")))
+    }
+}
+
+fn header(name: &str, value: &str) -> Result<String, String> {
+    let is_in_name = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+    if name.is_empty() || !name.bytes().all(is_in_name) || value.chars().any(char::is_control) {
+        return Err(format!(
+            "cannot be the value of a header {name:?}; take letters and digits"
+        ));
+    }
+    Ok(value.to_owned())
+}
+
+/// Requires the leading slash, since an empty prefix would block every path.
+fn path_prefix(text: &str) -> Result<String, &'static str> {
+    let path = text.starts_with('/').then(|| text.to_owned());
+    path.ok_or("is no path; write it as /v1/agent/self")
+}
+
+/// Parses a network or a single address.
+fn network(text: &str) -> Result<IpNet, &'static str> {
+    text.parse()
+        .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
+        .or(Err("is no network; write it as 10.0.0.0/8"))
+}
+
+/// Reads a size limit, and caps it with a warning at what fits into one write.
+fn size(it: &mut Reader<'_>) -> Option<usize> {
+    let (key, given) = (it.setting.key, usize::read(it)?);
+    if given > VALUE_BYTES_MAX {
+        it.report.warn(format!(
+            "{key} = {given} is too large; {VALUE_BYTES_MAX} is used, the largest possible write"
+        ));
+    }
+    Some(given.min(VALUE_BYTES_MAX))
+}
+
+fn mode(text: &str) -> Result<u32, &'static str> {
+    let mode = u32::from_str_radix(text, 8).ok();
+    mode.filter(|mode| *mode <= 0o7777)
+        .ok_or("is no mode; write octal digits such as 0660")
+}

@@ -1,81 +1,106 @@
 //! Settings for the agent's name and ids, and its data directory.
 
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::str::FromStr as _;
 
-use super::setting::Group::Identity;
-use super::setting::{Kind, Setting};
+use super::reader::Reader;
+use crate::config::ConfigError;
+use crate::types::{Datacenter, NodeId, NodeName};
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "node_name",
-        Kind::Text,
-        Identity,
-        |c| json!(c.node_name.as_str()),
-        "Name of this node, unique in its cluster. Without it, the host name.",
-    )
-    .flag("node"),
-    Setting::new(
-        "node_id",
-        Kind::Text,
-        Identity,
-        |c| c.node_id.map_or(Value::Null, |id| json!(id.to_string())),
-        "UUID of this node. Without it, the first start creates one and stores it in data_dir.",
-    )
-    .flag("node-id"),
-    Setting::new(
-        "datacenter",
-        Kind::Text,
-        Identity,
-        |c| json!(c.datacenter.as_str()),
-        "Datacenter of this node: letters, digits, - and _. It is converted to lower case.",
-    )
-    .flag("datacenter")
-    .default("dc1"),
-    Setting::new(
-        "node_meta",
-        Kind::Map,
-        Identity,
-        |c| json!(c.node_meta),
-        "Metadata of this node in the catalogue: at most 64 pairs. Names have up to 128 letters, \
-         digits, - and _, and don't begin with consul-. Values have up to 512 characters. The flag \
-         takes name:value and may be repeated.",
-    )
-    .flag("node-meta")
-    .reloaded(),
-    Setting::new(
-        "data_dir",
-        Kind::Text,
-        Identity,
-        |c| json!(c.data_dir),
-        "Directory for all data that must survive a restart. Required, except with -dev.",
-    )
-    .flag("data-dir"),
-    Setting::new(
-        "pid_file",
-        Kind::Text,
-        Identity,
-        |c| json!(c.pid_file),
-        "File that the process id is written to.",
-    )
-    .flag("pid-file"),
-    Setting::new(
-        "disable_host_node_id",
-        Kind::Switch,
-        Identity,
-        |c| json!(c.disable_host_node_id),
-        "Create a random node id. If false, it is derived from the machine's id, which cloned \
-         machines and containers may share.",
-    )
-    .flag("disable-host-node-id")
-    .default("true"),
-    Setting::new(
-        "auto_reload_config",
-        Kind::Switch,
-        Identity,
-        |c| json!(c.auto_reload_config),
-        "Reload within seconds after a configuration file or a certificate has changed.",
-    )
-    .flag("auto-reload-config")
-    .default("false"),
-];
+/// Limits of `node_meta`, as in Consul: pairs, characters of a name, characters of a value.
+const META_PAIRS_MAX: usize = 64;
+const META_NAME_CHARS_MAX: usize = 128;
+const META_VALUE_CHARS_MAX: usize = 512;
+
+settings! {
+    /// Name of this node, unique in its cluster. Without it, the host name.
+    "node_name" => node_name = node_name, flag("node");
+
+    /// UUID of this node. Without it, the first start creates one and stores it in data_dir.
+    "node_id" => node_id = |it| it.parse(NodeId::from_str), flag("node-id");
+
+    /// Datacenter of this node: letters, digits, - and _. It is converted to lower case.
+    "datacenter" => datacenter = |it| it.parse_required(Datacenter::from_str),
+        flag("datacenter"), default("dc1");
+
+    /// Metadata of this node in the catalogue: at most 64 pairs. Names have up to 128 letters,
+    /// digits, - and _, and don't begin with consul-. Values have up to 512 characters. The flag
+    /// takes name:value and may be repeated.
+    "node_meta" => node_meta = node_meta, flag("node-meta"), reloaded;
+
+    /// Directory for all data that must survive a restart. Required, except with -dev.
+    "data_dir" => data_dir = data_dir, flag("data-dir");
+
+    /// File that the process id is written to.
+    "pid_file" => pid_file, flag("pid-file");
+
+    /// Create a random node id. If false, it is derived from the machine's id, which cloned
+    /// machines and containers may share.
+    "disable_host_node_id" => disable_host_node_id, flag("disable-host-node-id"), default("true");
+
+    /// Reload within seconds after a configuration file or a certificate has changed.
+    "auto_reload_config" => auto_reload_config, flag("auto-reload-config"), default("false");
+}
+
+fn node_name(it: &mut Reader<'_>) -> Option<NodeName> {
+    if it.text().is_some() {
+        return it.parse(|text| text.trim().parse::<NodeName>());
+    }
+    let host_name = it.machine.host_name.as_deref().unwrap_or_default();
+    let hint = match host_name.parse() {
+        Ok(name) => return Some(name),
+        Err(_) if host_name.is_empty() => "this machine has no host name".to_owned(),
+        Err(why) => format!("the host name cannot be taken: {why}"),
+    };
+    it.report.error(ConfigError::Missing {
+        key: "node_name",
+        hint: format!("{hint}; give -node or node_name"),
+    });
+    None
+}
+
+fn node_meta(it: &mut Reader<'_>) -> Option<BTreeMap<String, String>> {
+    let meta = it.map(|name, value| match check_pair(name, value) {
+        Ok(()) => Ok(value.to_owned()),
+        Err(why) => Err(format!("for {name:?} {why}")),
+    });
+    let pairs = it.value()?.as_dict()?;
+    if pairs.len() > META_PAIRS_MAX {
+        let why = format!("is one of {} pairs; take 64 at most", pairs.len());
+        it.refuse(pairs.values().next_back()?, why);
+    }
+    meta
+}
+
+fn data_dir(it: &mut Reader<'_>) -> Option<PathBuf> {
+    let path = it.text().map(PathBuf::from);
+    if it.config.dev && path.is_some() {
+        it.report
+            .warn("data_dir has no effect with -dev: everything is kept in memory");
+    }
+    if !it.config.dev && path.is_none() {
+        it.report.error(ConfigError::Missing {
+            key: "data_dir",
+            hint: "give -data-dir or data_dir, or -dev to keep everything in memory".to_owned(),
+        });
+    }
+    path.filter(|_| !it.config.dev)
+}
+
+fn check_pair(name: &str, value: &str) -> Result<(), &'static str> {
+    let is_good = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    if name.is_empty() || !name.chars().all(is_good) {
+        return Err("has a name of other characters than letters, digits, - and _");
+    }
+    if name.chars().count() > META_NAME_CHARS_MAX {
+        return Err("has a name of more than 128 characters");
+    }
+    if name.starts_with("consul-") {
+        return Err("has a name that begins with consul-, which is reserved");
+    }
+    if value.chars().count() > META_VALUE_CHARS_MAX {
+        return Err("is longer than 512 characters");
+    }
+    Ok(())
+}

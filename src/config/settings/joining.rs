@@ -1,124 +1,133 @@
 //! Settings for join sources and the gossip key.
 
-use serde_json::{Value, json};
+use std::time::Duration;
 
-use super::setting::Group::Joining;
-use super::setting::{Kind, Setting};
-use super::shown;
-use crate::config::mask;
+use serde_json::json;
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "retry_join",
-        Kind::List,
-        Joining,
-        |c| c.retry_join.iter().map(mask::query).collect(),
-        "Where to look for others until they are found: addresses, DNS names, or \
-         `provider=... key=value` strings. May be repeated.",
-    )
-    .flag("retry-join"),
-    Setting::new(
-        "retry_interval",
-        Kind::Duration,
-        Joining,
-        |c| shown(c.retry_interval),
-        "Longest wait between two attempts of one entry of retry_join; the first waits are shorter.",
-    )
-    .flag("retry-interval")
-    .default("30s"),
-    Setting::new(
-        "retry_max",
-        Kind::Integer,
-        Joining,
-        |c| json!(c.retry_max.unwrap_or_default()),
-        "Attempts before the agent ends with an error, if it never joined anyone. 0: no end.",
-    )
-    .flag("retry-max")
-    .default("0"),
-    Setting::new(
-        "start_join",
-        Kind::List,
-        Joining,
-        |c| c.start_join.iter().map(mask::query).collect(),
-        "Another name for retry_join. May be repeated.",
-    )
-    .flag("join"),
-    Setting::new(
-        "rejoin_after_leave",
-        Kind::Switch,
-        Joining,
-        |c| json!(c.rejoin_after_leave),
-        "Join the previous members again, even after this agent has left the cluster.",
-    )
-    .flag("rejoin")
-    .default("false"),
-    Setting::new(
-        "reconnect_timeout",
-        Kind::Duration,
-        Joining,
-        |c| shown(c.reconnect_timeout),
-        "How long a failed member stays in the list and is contacted again before it is removed: \
-         8h or more; 0s means 72h. Use the same value on all members.",
-    )
-    .default("72h"),
-    Setting::new(
-        "encrypt",
-        Kind::Text,
-        Joining,
-        |c| c.encrypt.as_ref().map_or(Value::Null, |_| json!(mask::HIDDEN)),
-        "Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members. \
-         `quorate keygen` creates one. Write it to a file, since `ps` shows flags. It can be \
-         changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning \
-         encryption on or off needs a restart.",
-    )
-    .flag("encrypt")
-    .secret()
-    .reloaded(),
-    Setting::new(
-        "encrypt_accept",
-        Kind::List,
-        Joining,
-        |c| c.encrypt_accept.iter().map(|_| mask::HIDDEN).collect(),
-        "At most 8 more keys for decryption only: first the new key, then the old one, while \
-         encrypt is changed on all members.",
-    )
-    .secret()
-    .reloaded(),
-    Setting::new(
-        "encrypt_verify_incoming",
-        Kind::Switch,
-        Joining,
-        |c| json!(c.encrypt_verify_incoming),
-        "With a key, refuse unencrypted gossip. Set to false while encryption is turned on or off \
-         in a running cluster.",
-    )
-    .default("true"),
-    Setting::new(
-        "encrypt_verify_outgoing",
-        Kind::Switch,
-        Joining,
-        |c| json!(c.encrypt_verify_outgoing),
-        "With a key, encrypt outgoing gossip. Set to false while some members have no key.",
-    )
-    .default("true"),
-    Setting::new(
-        "disable_keyring_file",
-        Kind::Switch,
-        Joining,
-        |c| json!(c.disable_keyring_file),
-        "Neither read nor write the keyring in the data directory. A restart then undoes the \
-         changes of `quorate keyring`.",
-    )
-    .flag("disable-keyring-file")
-    .default("false"),
-    Setting::new(
-        "disable_coordinates",
-        Kind::Switch,
-        Joining,
-        |c| json!(c.disable_coordinates),
-        "Do not compute network coordinates. This agent then ignores `?near` and refuses \
-         `/v1/coordinate`.",
-    )
-    .default("false"),
-];
+use super::reader::{Reader, duration};
+use crate::config::{GossipKey, JoinSource, Texts};
+
+/// Maximum number of keys in `encrypt_accept`. A key rotation needs only one. Many more mean that
+/// old keys were never removed, and each key costs another attempt to decrypt a datagram.
+const ACCEPTED_MAX: usize = 8;
+
+/// Minimum `reconnect_timeout`. Consul documents this minimum but does not enforce it.
+const RECONNECT_MIN: Duration = Duration::from_hours(8);
+
+settings! {
+    /// Where to look for others until they are found: addresses, DNS names, or `provider=...
+    /// key=value` strings. May be repeated.
+    "retry_join" => retry_join = sources, flag("retry-join");
+
+    /// Longest wait between two attempts of one entry of retry_join; the first waits are shorter.
+    "retry_interval" => retry_interval = retry_interval, flag("retry-interval"), default("30s");
+
+    /// Attempts before the agent ends with an error, if it never joined anyone. 0: no end.
+    "retry_max" => retry_max = |it| it.limit::<u32>().filter(|max| *max > 0),
+        flag("retry-max"), default("0"), show(|c| json!(c.retry_max.unwrap_or_default()));
+
+    /// Another name for retry_join. May be repeated.
+    "start_join" => start_join = sources, flag("join");
+
+    /// Join the previous members again, even after this agent has left the cluster.
+    "rejoin_after_leave" => rejoin_after_leave, flag("rejoin"), default("false");
+
+    /// How long a failed member stays in the list and is contacted again before it is removed: 8h
+    /// or more; 0s means 72h. Use the same value on all members.
+    "reconnect_timeout" => reconnect_timeout = reconnect_timeout, default("72h"), zero_is_default;
+
+    /// Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members.
+    /// `quorate keygen` creates one. Write it to a file, since `ps` shows flags. It can be changed
+    /// while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning encryption on
+    /// or off needs a restart.
+    "encrypt" => encrypt = |it| it.parse(GossipKey::parse), flag("encrypt"), secret, reloaded;
+
+    /// At most 8 more keys for decryption only: first the new key, then the old one, while encrypt
+    /// is changed on all members.
+    "encrypt_accept" => encrypt_accept = accepted_keys, secret, reloaded;
+
+    /// With a key, refuse unencrypted gossip. Set to false while encryption is turned on or off in
+    /// a running cluster.
+    "encrypt_verify_incoming" => encrypt_verify_incoming, default("true");
+
+    /// With a key, encrypt outgoing gossip. Set to false while some members have no key.
+    "encrypt_verify_outgoing" => encrypt_verify_outgoing, default("true");
+
+    /// Neither read nor write the keyring in the data directory. A restart then undoes the changes
+    /// of `quorate keyring`.
+    "disable_keyring_file" => disable_keyring_file, flag("disable-keyring-file"), default("false");
+
+    /// Do not compute network coordinates. This agent then ignores `?near` and refuses
+    /// `/v1/coordinate`.
+    "disable_coordinates" => disable_coordinates, default("false");
+}
+
+/// Checks every source, even after an invalid one. A template may expand to several addresses.
+fn sources(it: &mut Reader<'_>) -> Option<Texts> {
+    let mut sources = Vec::new();
+    for value in it.elements()? {
+        let text = value.as_str().unwrap_or_default().trim();
+        let Some(filled) = it.accept(value, it.machine.fill(text)) else {
+            continue;
+        };
+        let given: Vec<&str> = match text {
+            "" => Vec::new(),
+            _ if text.contains("{{") && !JoinSource::is_query(text) => {
+                filled.split_whitespace().collect()
+            }
+            _ => vec![text],
+        };
+        for source in given {
+            let checked = match JoinSource::parse(source) {
+                Ok(JoinSource::Query(query)) => (it.check_query)(query),
+                Ok(JoinSource::Address(_)) => Ok(()),
+                Err(error) => Err(error.why.to_owned()),
+            };
+            sources.extend(it.accept(value, checked.map(|()| source.to_owned())));
+        }
+    }
+    Some(Texts::new(sources))
+}
+
+fn retry_interval(it: &mut Reader<'_>) -> Option<Duration> {
+    it.parse_required(|text| match duration(text)? {
+        Duration::ZERO => Err("has to be longer than nothing, such as 30s".to_owned()),
+        time => Ok(time),
+    })
+}
+
+fn reconnect_timeout(it: &mut Reader<'_>) -> Option<Duration> {
+    let time = it.parse_required(duration)?;
+    if time < RECONNECT_MIN {
+        it.report.warn(
+            "reconnect_timeout is 8h, the least: a member that is away for longer is a stranger \
+             when it returns",
+        );
+    }
+    Some(time.max(RECONNECT_MIN))
+}
+
+/// The keys for decryption only, without duplicates and without the primary key.
+fn accepted_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
+    let mut accepted = Vec::new();
+    for value in it.elements()? {
+        let key = GossipKey::parse(value.as_str().unwrap_or_default());
+        let Some(key) = it.accept(value, key) else {
+            continue;
+        };
+        if it.merged.text("encrypt").is_none() {
+            it.refuse(value, "is beside encrypt, which is not set; set it");
+            return None;
+        }
+        if it.config.encrypt.as_ref() == Some(&key) || accepted.contains(&key) {
+            continue;
+        }
+        if accepted.len() == ACCEPTED_MAX {
+            let why = "is one key too many; take out those that no member seals with any more";
+            it.refuse(value, why);
+            return None;
+        }
+        accepted.push(key);
+    }
+    Some(accepted)
+}

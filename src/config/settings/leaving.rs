@@ -1,41 +1,37 @@
 //! Settings for leaving and stopping.
 
-use serde_json::json;
+use std::time::Duration;
 
-use super::setting::Group::Leaving;
-use super::setting::{Kind, Setting};
-use super::shown;
+use super::field::Plain as _;
+use super::reader::{Reader, duration};
+use crate::config::Mode;
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "performance.leave_drain_time",
-        Kind::Duration,
-        Leaving,
-        |c| shown(c.leave_drain_time),
-        "How long a leaving or stopping server continues to answer open requests.",
-    )
-    .default("5s"),
-    Setting::new(
-        "leave_on_terminate",
-        Kind::Switch,
-        Leaving,
-        |c| json!(c.leave_on_terminate),
-        "Leave the cluster on SIGTERM. When not set, true on a client and false on a server.",
-    ),
-    Setting::new(
-        "skip_leave_on_interrupt",
-        Kind::Switch,
-        Leaving,
-        |c| json!(c.skip_leave_on_interrupt),
-        "Stay in the cluster on SIGINT. When not set, false on a client and true on a server.",
-    ),
-    Setting::new(
-        "server_rejoin_age_max",
-        Kind::Duration,
-        Leaving,
-        |c| shown(c.server_rejoin_age_max),
-        "A server that was stopped for longer does not start with its old data. At least 6h.",
-    )
-    .default("168h"),
-];
+/// The lowest `server_rejoin_age_max`, as in Consul.
+const REJOIN_AGE_MIN: Duration = Duration::from_hours(6);
+
+settings! {
+    /// How long a leaving or stopping server continues to answer open requests.
+    "performance.leave_drain_time" => leave_drain_time, default("5s");
+
+    /// Leave the cluster on SIGTERM. When not set, true on a client and false on a server.
+    "leave_on_terminate" => leave_on_terminate = |it| Some(or_in_mode(it, Mode::Client));
+
+    /// Stay in the cluster on SIGINT. When not set, false on a client and true on a server.
+    "skip_leave_on_interrupt" => skip_leave_on_interrupt = |it| Some(or_in_mode(it, Mode::Server));
+
+    /// A server that was stopped for longer does not start with its old data. At least 6h.
+    "server_rejoin_age_max" => server_rejoin_age_max = rejoin_age, default("168h");
+}
+
+/// Reads a boolean whose default is true for an agent in `mode`, and false otherwise.
+fn or_in_mode(it: &mut Reader<'_>, mode: Mode) -> bool {
+    bool::read(it).unwrap_or(it.config.mode == mode)
+}
+
+fn rejoin_age(it: &mut Reader<'_>) -> Option<Duration> {
+    const WHY: &str = "cannot be less than 6h: servers that stop for a while would not come back";
+    it.parse_required(|text| match duration(text)? {
+        age if age < REJOIN_AGE_MIN => Err(WHY.to_owned()),
+        age => Ok(age),
+    })
+}

@@ -1,87 +1,66 @@
 //! Settings of the log.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::setting::Group::Logging;
-use super::setting::{Kind, Setting};
-use super::shown;
+use super::reader::{COUNT_MAX, Reader};
+use crate::config::{Config, LogLevel};
+use crate::telemetry::Facility;
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "log_level",
-        Kind::Text,
-        Logging,
-        |c| json!(c.log_level.as_str()),
-        "Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. With -dev, DEBUG.",
-    )
-    .flag("log-level")
-    .default("INFO")
-    .reloaded(),
-    Setting::new(
-        "log_json",
-        Kind::Switch,
-        Logging,
-        |c| json!(c.log_json),
-        "Log one JSON object per line.",
-    )
-    .flag("log-json")
-    .default("false"),
-    Setting::new(
-        "log_file",
-        Kind::Text,
-        Logging,
-        |c| json!(c.log_file),
-        "Log to this file in addition to standard output. For a folder, with a slash at its end, \
-         the file is consul.log.",
-    )
-    .flag("log-file"),
-    Setting::new(
-        "log_rotate_bytes",
-        Kind::Integer,
-        Logging,
-        |c| json!(c.log_rotation.max_bytes),
-        "Size in bytes at which a new log_file is started. 0: no limit.",
-    )
-    .flag("log-rotate-bytes")
-    .default("0"),
-    Setting::new(
-        "log_rotate_duration",
-        Kind::Duration,
-        Logging,
-        |c| shown(c.log_rotation.max_age),
-        "Time after which a new log_file is started.",
-    )
-    .flag("log-rotate-duration")
-    .default("24h"),
-    Setting::new(
-        "log_rotate_max_files",
-        Kind::Integer,
-        Logging,
-        |c| match c.log_rotation.kept {
-            None => json!(0),
-            Some(0) => json!(-1),
-            Some(kept) => json!(kept),
-        },
-        "How many old log files are kept. 0: all. -1: none.",
-    )
-    .flag("log-rotate-max-files")
-    .default("0"),
-    Setting::new(
-        "enable_syslog",
-        Kind::Switch,
-        Logging,
-        |c| json!(c.enable_syslog),
-        "Log to syslog too.",
-    )
-    .flag("syslog")
-    .default("false"),
-    Setting::new(
-        "syslog_facility",
-        Kind::Text,
-        Logging,
-        |c| json!(c.syslog_facility.as_str()),
-        "Syslog facility: LOCAL0 to LOCAL7, DAEMON, USER and so on.",
-    )
-    .default("LOCAL0"),
-];
+/// Maximum size of a log file: 16 TiB, more than any disk for logs holds.
+const ROTATE_BYTES_MAX: i64 = 1 << 44;
+
+settings! {
+    /// Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. With -dev, DEBUG.
+    "log_level" => log_level = |it| it.parse(level),
+        flag("log-level"), default("INFO"), reloaded, dev("DEBUG");
+
+    /// Log one JSON object per line.
+    "log_json" => log_json, flag("log-json"), default("false");
+
+    /// Log to this file in addition to standard output. For a folder, with a slash at its end, the
+    /// file is consul.log.
+    "log_file" => log_file, flag("log-file");
+
+    /// Size in bytes at which a new log_file is started. 0: no limit.
+    "log_rotate_bytes" => log_rotation.max_bytes = |it| it.number::<u64>(0..=ROTATE_BYTES_MAX),
+        flag("log-rotate-bytes"), default("0");
+
+    /// Time after which a new log_file is started.
+    "log_rotate_duration" => log_rotation.max_age,
+        flag("log-rotate-duration"), default("24h"), zero_is_default;
+
+    /// How many old log files are kept. 0: all. -1: none.
+    "log_rotate_max_files" => log_rotation.kept = kept_files,
+        flag("log-rotate-max-files"), default("0"), show(show_kept_files);
+
+    /// Log to syslog too.
+    "enable_syslog" => enable_syslog, flag("syslog"), default("false");
+
+    /// Syslog facility: LOCAL0 to LOCAL7, DAEMON, USER and so on.
+    "syslog_facility" => syslog_facility = |it| it.parse(facility), default("LOCAL0");
+}
+
+/// Consul also accepts `ERR` for `ERROR`.
+fn level(word: &str) -> Result<LogLevel, &'static str> {
+    LogLevel::from_word(word)
+        .or_else(|| word.eq_ignore_ascii_case("err").then_some(LogLevel::Error))
+        .ok_or("is no log level; valid log levels are: [TRACE DEBUG INFO WARN ERROR]")
+}
+
+/// As in Consul, 0 keeps all old files, and a negative number keeps none.
+fn kept_files(it: &mut Reader<'_>) -> Option<usize> {
+    let kept: i64 = it.number(-COUNT_MAX..=COUNT_MAX)?;
+    (kept != 0).then(|| usize::try_from(kept).unwrap_or_default())
+}
+
+fn show_kept_files(config: &Config) -> Value {
+    match config.log_rotation.kept {
+        None => json!(0),
+        Some(0) => json!(-1),
+        Some(kept) => json!(kept),
+    }
+}
+
+fn facility(word: &str) -> Result<Facility, &'static str> {
+    Facility::from_word(word).ok_or("is no facility; take one such as LOCAL0 or DAEMON")
+}

@@ -6,116 +6,181 @@
 //! `ui_config.label`. The table has every setting that Consul 1.21 accepts, with what happens to it
 //! here.
 
+/// Declares `ROWS`, a part of the table. Each row has this form:
+///
+/// ```text
+/// /// The text for `--help` and the documentation.
+/// "name.in.files" => field.of.config = read, flag("name"), default("1s"), reloaded;
+/// ```
+///
+/// `read` gets the [`Reader`] and returns the value to store, or `None` to leave the field as it is
+/// in [`Config::unset`]. Without `= read`, [`field::Plain`] reads the value. The options after it
+/// are methods of [`Setting`]. Rows are read in order, so a row can use the fields of earlier rows.
+macro_rules! settings {
+    (@read $it:ident) => { super::field::Plain::read($it) };
+    (@read $it:ident $read:expr) => {{
+        let read: fn(&mut super::Reader<'_>) -> Option<_> = $read;
+        read($it).map(Into::into)
+    }};
+    ($(
+        $(#[doc = $doc:literal])+
+        $key:literal => $($field:ident).+ $(= $read:expr)? $(, $option:ident $(($arg:expr))?)*;
+    )+) => {
+        pub(super) const ROWS: &[super::Setting] = &[$(
+            super::Setting {
+                doc: concat!($($doc),+).trim_ascii_start(),
+                show: Some(|config| super::field::Field::show(&config.$($field).+)),
+                differs: |a, b| a.$($field).+ != b.$($field).+,
+                store: |it| {
+                    if let Some(value) = settings!(@read it $($read)?) {
+                        it.config.$($field).+ = value;
+                    }
+                },
+                ..super::Setting::typed($key, |config| &config.$($field).+)
+            }
+            $(.$option($($arg)?))*
+        ),+];
+    };
+}
+
 mod addresses;
 mod consensus;
 mod consul;
 mod consul_access;
 mod consul_mesh;
 mod dns;
+mod field;
 mod founding;
 mod http;
 mod identity;
 mod joining;
 mod leaving;
 mod logging;
+mod reader;
 mod services;
 mod setting;
 mod telemetry;
 mod trust;
+mod unsupported;
 
-pub use setting::{Group, Kind, Setting, Verdict};
+pub(crate) use setting::Verdict;
+pub use setting::{Group, Kind, Setting};
 
-use serde_json::{Value, json};
+use super::machine::Machine;
+use super::merged::Merged;
+use super::report::Report;
+use super::{Config, QueryCheck};
+use reader::Reader;
 
-use crate::types::duration;
+/// Rows, their group, and their heading if it is not the group's.
+type Part = (&'static [Setting], Group, Option<&'static str>);
 
-/// The groups, in the order of `--help`.
-const CHAPTERS: &[&[Setting]] = &[
-    identity::ROWS,
-    founding::ROWS,
-    joining::ROWS,
-    trust::ROWS,
-    addresses::ROWS,
-    http::ROWS,
-    dns::ROWS,
-    services::ROWS,
-    consensus::ROWS,
-    leaving::ROWS,
-    logging::ROWS,
-    telemetry::ROWS,
-    consul::ROWS,
-    consul_access::ROWS,
-    consul_mesh::ROWS,
+/// The parts of the table, in the order of `--help`.
+const PARTS: &[Part] = &[
+    (identity::ROWS, Group::Identity, None),
+    (founding::ROWS, Group::Founding, None),
+    (joining::ROWS, Group::Joining, None),
+    (trust::ROWS, Group::Trust, None),
+    (addresses::ROWS, Group::Addresses, None),
+    (http::ROWS, Group::Addresses, Some("HTTP API and web page")),
+    (dns::ROWS, Group::Addresses, Some("DNS")),
+    (
+        services::ROWS,
+        Group::Identity,
+        Some("Services, checks and sessions"),
+    ),
+    (consensus::ROWS, Group::Consensus, None),
+    (leaving::ROWS, Group::Leaving, None),
+    (logging::ROWS, Group::Logging, None),
+    (telemetry::ROWS, Group::Logging, None),
 ];
 
 static TABLE: [Setting; count()] = joined();
 
-/// Every setting, by group. Settings of Consul that have no effect here come last.
+/// Every setting that has an effect, in the order of `--help`.
 pub const SETTINGS: &[Setting] = &TABLE;
 
-#[expect(
-    clippy::indexing_slicing,
-    reason = "runs in the compiler, which has no iterators there"
-)]
 const fn count() -> usize {
-    let (mut chapter, mut count) = (0, 0);
-    while chapter < CHAPTERS.len() {
-        count += CHAPTERS[chapter].len();
-        chapter += 1;
+    let (mut parts, mut count) = (PARTS, 0);
+    while let [(rows, ..), rest @ ..] = parts {
+        (parts, count) = (rest, count + rows.len());
     }
     count
 }
 
-#[expect(
-    clippy::indexing_slicing,
-    reason = "runs in the compiler, which has no iterators there"
-)]
+#[expect(clippy::indexing_slicing, reason = "runs in the compiler")]
 #[expect(clippy::large_stack_arrays, reason = "runs in the compiler")]
 const fn joined() -> [Setting; count()] {
-    let mut table = [CHAPTERS[0][0]; count()];
-    let (mut chapter, mut at) = (0, 0);
-    while chapter < CHAPTERS.len() {
-        let mut row = 0;
-        while row < CHAPTERS[chapter].len() {
-            table[at] = CHAPTERS[chapter][row];
-            row += 1;
-            at += 1;
+    let mut table = [identity::ROWS[0]; count()];
+    let (mut parts, mut at) = (PARTS, 0);
+    while let [part, rest @ ..] = parts {
+        let (mut rows, group, heading) = *part;
+        let heading = match heading {
+            Some(heading) => heading,
+            None => group.heading(),
+        };
+        while let [row, rest @ ..] = rows {
+            table[at] = Setting {
+                group,
+                heading,
+                ..*row
+            };
+            (rows, at) = (rest, at + 1);
         }
-        chapter += 1;
+        parts = rest;
     }
     table
 }
 
-/// The defaults that `-dev` changes, as they would be written in a file; the same as in Consul.
-pub(super) const DEV: &[(&str, &str)] = &[
-    ("server", "true"),
-    ("bind_addr", "127.0.0.1"),
-    ("ui_config.enabled", "true"),
-    ("performance.raft_multiplier", "1"),
-    ("log_level", "DEBUG"),
-    ("enable_debug", "true"),
-];
+/// [`SETTINGS`], followed by the settings of Consul that have no effect here.
+pub(crate) fn all() -> impl Iterator<Item = &'static Setting> {
+    let unsupported = [consul::ROWS, consul_access::ROWS, consul_mesh::ROWS];
+    SETTINGS.iter().chain(unsupported.into_iter().flatten())
+}
+
+/// Reads every setting, and checks the rules that involve several. The result may only be used if
+/// `report` has no error. `None` indicates a bug.
+pub(super) fn read(
+    merged: &Merged,
+    machine: &Machine,
+    check_query: QueryCheck,
+    dev: bool,
+    report: &mut Report,
+) -> Option<Config> {
+    let mut reader = Reader {
+        setting: SETTINGS.first()?,
+        config: Config::unset()?,
+        merged,
+        machine,
+        check_query,
+        report,
+    };
+    reader.config.dev = dev;
+    unsupported::check(&mut reader);
+    founding::check(&mut reader);
+    for setting in SETTINGS {
+        reader.setting = setting;
+        (setting.store)(&mut reader);
+    }
+    trust::check(&mut reader);
+    addresses::check(&mut reader);
+    Some(reader.config)
+}
 
 /// The setting with this name in files.
 pub(super) fn by_key(key: &str) -> Option<&'static Setting> {
-    SETTINGS.iter().find(|setting| setting.key == key)
+    all().find(|setting| setting.key == key)
 }
 
 /// The setting that formerly had this name.
 pub(super) fn by_former(name: &str) -> Option<&'static Setting> {
-    let mut settings = SETTINGS.iter();
-    settings.find(|setting| setting.former.contains(&name))
+    all().find(|setting| setting.former.contains(&name))
 }
 
 /// Whether a name in files is that of a block with settings.
 pub(super) fn is_block(key: &str) -> bool {
-    SETTINGS.iter().any(|setting| {
+    all().any(|setting| {
         let rest = setting.key.strip_prefix(key);
         rest.is_some_and(|rest| rest.starts_with('.'))
     })
-}
-
-/// A duration as it is written in files.
-fn shown(time: std::time::Duration) -> Value {
-    json!(duration::format_short(time))
 }

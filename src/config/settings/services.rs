@@ -2,112 +2,137 @@
 
 use serde_json::{Value, json};
 
-use super::setting::Group::Services;
-use super::setting::{Kind, Setting};
-use super::shown;
+use super::reader::{COUNT_MAX, Reader};
 use crate::config::ScriptChecks;
+use crate::definition::{CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition};
+use crate::types::Loose;
 
-/// Only the names of definitions, because the rest may contain tokens and passwords.
-fn names(definitions: &[Value]) -> Value {
-    let name = |definition: &Value| {
-        let keys = ["name", "id", "type"];
-        let mut named = keys.iter().filter_map(|key| definition.get(key));
-        named.next().cloned().unwrap_or_default()
-    };
-    definitions.iter().map(name).collect()
+/// The error for a block that runs a program while scripts are disabled.
+const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
+                          'enable_script_checks' or 'enable_local_script_checks' to true";
+
+/// Types of watches that Consul has for its proxies.
+const MESH_WATCHES: [&str; 3] = ["agent_service", "connect_leaf", "connect_roots"];
+
+settings! {
+    /// Services on this node, each a block such as { name = "web" port = 80 }. `service` is another
+    /// name for it.
+    "services" => definitions.services = |it| blocks(it, service), reloaded, nested;
+
+    /// Checks of this node, or of the service in service_id, each a block. `check` is another name
+    /// for it.
+    "checks" => definitions.checks = |it| blocks(it, check), reloaded, nested;
+
+    /// Programs to run or URLs to call when data in the cluster changes, each a block such as {
+    /// type = "key" key = "app/mode" args = ["/bin/reload"] }.
+    "watches" => definitions.watches = |it| blocks(it, watch), reloaded, nested;
+
+    /// Allow checks that run programs, including those registered through the API: every client of
+    /// the API can then run any program. enable_local_script_checks is safer.
+    "enable_script_checks" => script_checks = |it| Some(script_checks(it)),
+        flag("enable-script-checks"), default("false"),
+        show(|c| json!(c.script_checks == ScriptChecks::All));
+
+    /// Allow checks that run programs if they are defined in configuration files.
+    "enable_local_script_checks" => script_checks = |it| Some(script_checks(it)),
+        flag("enable-local-script-checks"), default("false"),
+        show(|c| json!(c.script_checks != ScriptChecks::Off));
+
+    /// How long a new output of a check may wait before it is written to the catalogue, if the
+    /// check's state is unchanged.
+    "check_update_interval" => check_update_interval, default("5m");
+
+    /// The most bytes that are kept of a check's output.
+    "check_output_max_size" => check_output_max_size = |it| it.number::<usize>(1..=COUNT_MAX),
+        flag("check_output_max_size"), default("4096");
+
+    /// Keep no output of checks.
+    "discard_check_output" => discard_check_output, default("false"), reloaded;
+
+    /// The shortest TTL that a session may have.
+    "session_ttl_min" => session_ttl_min, default("10s"), zero_is_default;
+
+    /// Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send the
+    /// agent's certificate.
+    "enable_agent_tls_for_checks" => enable_agent_tls_for_checks, default("false"), reloaded;
 }
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "services",
-        Kind::Blocks,
-        Services,
-        |c| names(&c.definitions.services),
-        "Services on this node, each a block such as { name = \"web\" port = 80 }. `service` is \
-         another name for it.",
-    )
-    .reloaded(),
-    Setting::new(
-        "checks",
-        Kind::Blocks,
-        Services,
-        |c| names(&c.definitions.checks),
-        "Checks of this node, or of the service in service_id, each a block. `check` is another \
-         name for it.",
-    )
-    .reloaded(),
-    Setting::new(
-        "watches",
-        Kind::Blocks,
-        Services,
-        |c| names(&c.definitions.watches),
-        "Programs to run or URLs to call when data in the cluster changes, each a block such as { \
-         type = \"key\" key = \"app/mode\" args = [\"/bin/reload\"] }.",
-    )
-    .reloaded(),
-    Setting::new(
-        "enable_script_checks",
-        Kind::Switch,
-        Services,
-        |c| json!(c.script_checks == ScriptChecks::All),
-        "Allow checks that run programs, including those registered through the API: every client \
-         of the API can then run any program. enable_local_script_checks is safer.",
-    )
-    .flag("enable-script-checks")
-    .default("false"),
-    Setting::new(
-        "enable_local_script_checks",
-        Kind::Switch,
-        Services,
-        |c| json!(c.script_checks != ScriptChecks::Off),
-        "Allow checks that run programs if they are defined in configuration files.",
-    )
-    .flag("enable-local-script-checks")
-    .default("false"),
-    Setting::new(
-        "check_update_interval",
-        Kind::Duration,
-        Services,
-        |c| shown(c.check_update_interval),
-        "How long a new output of a check may wait before it is written to the catalogue, if the \
-         check's state is unchanged.",
-    )
-    .default("5m"),
-    Setting::new(
-        "check_output_max_size",
-        Kind::Integer,
-        Services,
-        |c| json!(c.check_output_max_size),
-        "The most bytes that are kept of a check's output.",
-    )
-    .flag("check_output_max_size")
-    .default("4096"),
-    Setting::new(
-        "discard_check_output",
-        Kind::Switch,
-        Services,
-        |c| json!(c.discard_check_output),
-        "Keep no output of checks.",
-    )
-    .default("false")
-    .reloaded(),
-    Setting::new(
-        "session_ttl_min",
-        Kind::Duration,
-        Services,
-        |c| shown(c.session_ttl_min),
-        "The shortest TTL that a session may have.",
-    )
-    .default("10s"),
-    Setting::new(
-        "enable_agent_tls_for_checks",
-        Kind::Switch,
-        Services,
-        |c| json!(c.enable_agent_tls_for_checks),
-        "Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send \
-         the agent's certificate.",
-    )
-    .default("false")
-    .reloaded(),
-];
+/// The health checks in a valid block, and whether the block asks for a sidecar proxy.
+type Parsed = Result<(Vec<CheckDefinition>, bool), DefinitionError>;
+
+fn service(block: Loose) -> Parsed {
+    ServiceDefinition::read(block).map(|service| (service.checks, service.wants_sidecar))
+}
+
+fn check(block: Loose) -> Parsed {
+    CheckDefinition::read(block).map(|check| (vec![check], false))
+}
+
+fn watch(block: Loose) -> Parsed {
+    WatchDefinition::read(block).map(|_watch| (Vec::new(), false))
+}
+
+/// Validates the blocks of a setting with `parse`, and returns them as JSON.
+fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>> {
+    let key = it.setting.key;
+    let runs_scripts = script_checks(it) != ScriptChecks::Off;
+    let mut all = Vec::new();
+    for block in it.elements()? {
+        // This fails only for keys that are not strings, and there are none.
+        let mut json = serde_json::to_value(block).unwrap_or_default();
+        if key == "checks" {
+            name_after_id(&mut json);
+        }
+        let [kind, name] = ["type", "name"].map(|field| json.get(field).and_then(Value::as_str));
+        if let Some(kind) = kind.filter(|kind| key == "watches" && MESH_WATCHES.contains(kind)) {
+            it.report.warn(format!(
+                "watches: the type {kind} never fires: there is no service mesh"
+            ));
+            continue;
+        }
+        let subject = format!("{key}: `{}`", name.unwrap_or_default());
+        let fields = Loose::new(json.clone()).map_err(DefinitionError::from);
+        match fields.and_then(parse) {
+            Err(why) => {
+                let name = name.map_or_else(String::new, |name| format!(" ({name})"));
+                it.refuse(block, format!("is refused{name}: {why}"));
+            }
+            Ok((checks, _)) if !runs_scripts && checks.iter().any(|one| one.probe.is_script()) => {
+                // If a file is validated alone, another file may enable scripts.
+                if it.machine.is_any {
+                    it.report.warn(format!("{subject} {NO_SCRIPTS}"));
+                } else {
+                    it.refuse(block, NO_SCRIPTS);
+                }
+            }
+            Ok((_, true)) => it.report.warn(format!(
+                "{subject} gets no proxy beside it: there is no service mesh"
+            )),
+            Ok((_, false)) => {}
+        }
+        all.push(json);
+    }
+    Some(all)
+}
+
+fn script_checks(it: &Reader<'_>) -> ScriptChecks {
+    if it.merged.is_on("enable_script_checks") {
+        ScriptChecks::All
+    } else if it.merged.is_on("enable_local_script_checks") {
+        ScriptChecks::Local
+    } else {
+        ScriptChecks::Off
+    }
+}
+
+/// In a file, unlike in the API, Consul accepts a check that has only an id.
+fn name_after_id(check: &mut Value) {
+    let Ok(mut fields) = Loose::new(check.clone()) else {
+        return;
+    };
+    if !fields.has("Name")
+        && let (Some(id), Value::Object(check)) = (fields.take("ID"), check)
+    {
+        check.insert("name".to_owned(), id);
+    }
+}

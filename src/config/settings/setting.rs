@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use super::field::Field;
+use super::reader::Reader;
 use crate::config::Config;
 
 /// The type of a setting. Other types are converted if possible: a text with digits
@@ -16,14 +18,11 @@ pub enum Kind {
     Text,
     /// A duration as text with a unit, such as `30s` or `1h30m`.
     Duration,
-    /// A list of texts, joined over all sources. A single text is accepted too.
+    /// A list, concatenated over all sources; a single element is accepted too. The elements are
+    /// blocks for `services`, `checks` and `watches`, and strings otherwise.
     List,
     /// Texts by name, merged over all sources. On the command line: `name:value`.
     Map,
-    /// A list of blocks, joined over all sources. A single block is accepted too.
-    Blocks,
-    /// Anything. The content is not checked.
-    Any,
 }
 
 impl Kind {
@@ -36,20 +35,13 @@ impl Kind {
             Self::Duration => "a duration such as 30s or 1h30m",
             Self::List => "a list of texts",
             Self::Map => "a block of texts, such as { rack = \"r1\" }",
-            Self::Blocks => "a block, or a list of blocks",
-            Self::Any => "anything",
         }
-    }
-
-    /// Whether a value is added to earlier ones instead of replacing them.
-    pub(in crate::config) const fn is_list(self) -> bool {
-        matches!(self, Self::List | Self::Blocks)
     }
 }
 
 /// What happens to a setting of Consul here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// The setting works.
     Works,
     /// The setting is accepted, and has no effect for a harmless reason, which the text says.
@@ -60,10 +52,10 @@ pub enum Verdict {
     Refused(&'static str),
 }
 
-/// The group of a setting in `--help` and in the documentation.
+/// The broad subject of a setting. [`Setting::heading`] divides some groups further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// Name, ids and data directory.
+    /// The node: its name, ids, data directory, services and checks.
     Identity,
     /// The bootstrap.
     Founding,
@@ -71,22 +63,14 @@ pub enum Group {
     Joining,
     /// TLS.
     Trust,
-    /// Listening addresses and ports.
+    /// Listeners: addresses, ports, the HTTP API and DNS.
     Addresses,
-    /// The HTTP API.
-    Http,
-    /// DNS.
-    Dns,
-    /// Services and checks.
-    Services,
     /// Raft and autopilot.
     Consensus,
     /// Leaving and stopping.
     Leaving,
     /// The log.
     Logging,
-    /// Settings of Consul that have no effect here.
-    Consul,
 }
 
 impl Group {
@@ -98,22 +82,18 @@ impl Group {
             Self::Joining => "Joining a cluster",
             Self::Trust => "TLS between agents",
             Self::Addresses => "Addresses and ports",
-            Self::Http => "HTTP API and web page",
-            Self::Dns => "DNS",
-            Self::Services => "Services, checks and sessions",
             Self::Consensus => "Consensus",
             Self::Leaving => "Leaving",
             Self::Logging => "Logging and metrics",
-            Self::Consul => "Settings of Consul that do nothing here",
         }
     }
 }
 
-/// Reads the value of a setting from a checked configuration.
 type Show = fn(&Config) -> Value;
 
 /// A setting: its names, type and meaning.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Setting {
     /// Its name in files, with dots between blocks.
     pub key: &'static str,
@@ -130,110 +110,143 @@ pub struct Setting {
     pub is_secret: bool,
     /// Whether a reload applies it. Otherwise it needs a restart.
     pub is_reloaded: bool,
-    /// Its documentation in one or more sentences; empty for settings without effect.
+    /// Its documentation in one or more sentences.
     pub doc: &'static str,
-    /// Whether the setting works, is ignored, causes a warning, or is refused.
-    pub verdict: Verdict,
-    /// Old names at the top level of a file, which are accepted with a warning.
-    pub former: &'static [&'static str],
+    /// Its heading in `--help` and in the documentation.
+    pub heading: &'static str,
+    pub(crate) verdict: Verdict,
+    /// Deprecated names at the top level of a file, which are accepted with a warning.
+    pub(crate) former: &'static [&'static str],
     /// Values that cause no warning or error, because they describe what this program does anyway.
-    pub holds: &'static [&'static str],
+    /// `=key` stands for the value of another setting.
+    pub(crate) holds: &'static [&'static str],
     /// The name of a boolean setting that, when false, disables this setting.
-    pub master: Option<&'static str>,
-    /// Reads the setting's value from a checked configuration, if it is stored there.
-    pub(in crate::config) show: Option<Show>,
+    pub(crate) master: Option<&'static str>,
+    /// The default with `-dev`, if it differs.
+    pub(crate) dev: Option<&'static str>,
+    /// Whether zero means the default, as in Consul. Generated files often contain such zeros.
+    pub(crate) zero_is_default: bool,
+    /// Whether the value keeps its structure: a list then holds blocks, and any other kind accepts
+    /// anything. This is not a [`Kind`], because new variants would break users' matches.
+    pub(crate) is_nested: bool,
+    /// The value in a configuration, with secrets masked; `None` for settings without effect.
+    pub(crate) show: Option<Show>,
+    /// Compares the stored values, to find the differences that `show` masks.
+    pub(crate) differs: fn(&Config, &Config) -> bool,
+    /// Parses and checks the value, and stores it in the configuration.
+    pub(super) store: fn(&mut Reader<'_>),
+}
+
+/// A setting that is not stored.
+pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Setting {
+    Setting {
+        key,
+        flag: None,
+        kind,
+        default: None,
+        group: Group::Identity,
+        is_secret: false,
+        is_reloaded: false,
+        doc: "",
+        heading: "",
+        verdict,
+        former: &[],
+        holds: &[],
+        master: None,
+        dev: None,
+        zero_is_default: false,
+        is_nested: false,
+        show: None,
+        differs: |_, _| false,
+        store: |_| {},
+    }
+}
+
+/// A setting that is not stored, and accepts any value.
+pub(super) const fn any(key: &'static str, verdict: Verdict) -> Setting {
+    row(key, Kind::Map, verdict).nested()
 }
 
 impl Setting {
-    /// A setting that has an effect.
-    pub(super) const fn new(
-        key: &'static str,
-        kind: Kind,
-        group: Group,
-        show: Show,
-        doc: &'static str,
-    ) -> Self {
-        Self {
-            key,
-            flag: None,
-            kind,
-            default: None,
-            group,
-            is_secret: false,
-            is_reloaded: false,
-            doc,
-            verdict: Verdict::Works,
-            former: &[],
-            holds: &[],
-            master: None,
-            show: Some(show),
-        }
+    /// A setting whose kind follows from the type of its field.
+    pub(super) const fn typed<T: Field>(key: &'static str, _field: fn(&Config) -> &T) -> Self {
+        row(key, T::KIND, Verdict::Works)
     }
 
-    /// A setting of Consul without effect here.
-    pub(super) const fn of_consul(key: &'static str, kind: Kind, verdict: Verdict) -> Self {
-        Self {
-            key,
-            flag: None,
-            kind,
-            default: None,
-            group: Group::Consul,
-            is_secret: false,
-            is_reloaded: false,
-            doc: "",
-            verdict,
-            former: &[],
-            holds: &[],
-            master: None,
-            show: None,
-        }
+    pub(super) const fn flag(mut self, flag: &'static str) -> Self {
+        self.flag = Some(flag);
+        self
     }
 
-    pub(super) const fn flag(self, flag: &'static str) -> Self {
-        Self {
-            flag: Some(flag),
-            ..self
-        }
+    pub(super) const fn default(mut self, default: &'static str) -> Self {
+        self.default = Some(default);
+        self
     }
 
-    pub(super) const fn default(self, default: &'static str) -> Self {
-        Self {
-            default: Some(default),
-            ..self
-        }
+    pub(super) const fn dev(mut self, default: &'static str) -> Self {
+        self.dev = Some(default);
+        self
     }
 
-    pub(super) const fn reloaded(self) -> Self {
-        Self {
-            is_reloaded: true,
-            ..self
-        }
+    pub(super) const fn zero_is_default(mut self) -> Self {
+        self.zero_is_default = true;
+        self
     }
 
-    pub(super) const fn secret(self) -> Self {
-        Self {
-            is_secret: true,
-            ..self
-        }
+    pub(super) const fn reloaded(mut self) -> Self {
+        self.is_reloaded = true;
+        self
     }
 
-    pub(super) const fn was(self, former: &'static [&'static str]) -> Self {
-        Self { former, ..self }
+    pub(super) const fn secret(mut self) -> Self {
+        self.is_secret = true;
+        self
     }
 
-    pub(super) const fn holds(self, holds: &'static [&'static str]) -> Self {
-        Self { holds, ..self }
+    pub(super) const fn nested(mut self) -> Self {
+        self.is_nested = true;
+        self
     }
 
-    pub(super) const fn under(self, master: &'static str) -> Self {
-        Self {
-            master: Some(master),
-            ..self
-        }
+    /// For a string that is stored as another type, such as a list of addresses.
+    pub(super) const fn written_as_string(mut self) -> Self {
+        self.kind = Kind::Text;
+        self
+    }
+
+    /// Replaces the field as the value that is shown and compared. Not for secrets.
+    pub(super) const fn show(mut self, show: Show) -> Self {
+        self.show = Some(show);
+        self.differs = |_, _| false;
+        self
+    }
+
+    pub(super) const fn was(mut self, former: &'static [&'static str]) -> Self {
+        self.former = former;
+        self
+    }
+
+    pub(super) const fn holds(mut self, holds: &'static [&'static str]) -> Self {
+        self.holds = holds;
+        self
+    }
+
+    pub(super) const fn under(mut self, master: &'static str) -> Self {
+        self.master = Some(master);
+        self
     }
 
     /// Whether this program uses the setting.
-    pub const fn is_used(&self) -> bool {
+    pub(crate) const fn is_used(&self) -> bool {
         self.show.is_some()
+    }
+
+    /// The name of the expected type in errors.
+    pub(crate) const fn wanted(&self) -> &'static str {
+        if self.is_nested {
+            "a block, or a list of blocks"
+        } else {
+            self.kind.wanted()
+        }
     }
 }

@@ -1,63 +1,67 @@
 //! Settings for sending metrics.
 
-use serde_json::json;
+use super::field::Plain as _;
+use super::reader::Reader;
 
-use super::setting::Group::Logging;
-use super::setting::{Kind, Setting};
+settings! {
+    /// Host and port of a statsd server, which gets the metrics every 10 s. They are also at
+    /// /v1/agent/metrics.
+    "telemetry.statsd_address" => telemetry.statsd = |it| it.parse(host_and_port);
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "telemetry.statsd_address",
-        Kind::Text,
-        Logging,
-        |c| json!(c.telemetry.statsd),
-        "Host and port of a statsd server, which gets the metrics every 10 s. They are also at \
-         /v1/agent/metrics.",
-    ),
-    Setting::new(
-        "telemetry.dogstatsd_addr",
-        Kind::Text,
-        Logging,
-        |c| json!(c.telemetry.dogstatsd),
-        "The same for a server that supports tags, such as Datadog's agent; also unix:///path.",
-    ),
-    Setting::new(
-        "telemetry.dogstatsd_tags",
-        Kind::List,
-        Logging,
-        |c| json!(c.telemetry.dogstatsd_tags),
-        "Tags for every value that is sent there, each name:value.",
-    ),
-    Setting::new(
-        "telemetry.metrics_prefix",
-        Kind::Text,
-        Logging,
-        |c| json!(c.telemetry.metrics_prefix),
-        "The first part of the names of metrics that Consul has too.",
-    )
-    .default("consul"),
-    Setting::new(
-        "telemetry.disable_hostname",
-        Kind::Switch,
-        Logging,
-        |c| json!(c.telemetry.disable_hostname),
-        "Leave the host name out of the names of gauges in JSON and for statsd.",
-    )
-    .default("false"),
-    Setting::new(
-        "telemetry.prefix_filter",
-        Kind::List,
-        Logging,
-        |c| json!(c.telemetry.prefix_filter),
-        "Beginnings of names of metrics, after + to allow or - to block. The longest match wins.",
-    ),
-    Setting::new(
-        "telemetry.filter_default",
-        Kind::Switch,
-        Logging,
-        |c| json!(c.telemetry.filter_default),
-        "Allow metrics that match no prefix_filter.",
-    )
-    .default("true"),
-];
+    /// The same for a server that supports tags, such as Datadog's agent; also unix:///path.
+    "telemetry.dogstatsd_addr" => telemetry.dogstatsd = |it| it.parse(host_and_port);
+
+    /// Tags for every value that is sent there, each name:value.
+    "telemetry.dogstatsd_tags" => telemetry.dogstatsd_tags;
+
+    /// The first part of the names of metrics that Consul has too.
+    "telemetry.metrics_prefix" => telemetry.metrics_prefix = |it| it.parse_required(prefix),
+        default("consul");
+
+    /// Leave the host name out of the names of gauges in JSON and for statsd.
+    "telemetry.disable_hostname" => telemetry.disable_hostname, default("false");
+
+    /// Beginnings of names of metrics, after + to allow or - to block. The longest match wins.
+    "telemetry.prefix_filter" => telemetry.prefix_filter = filters;
+
+    /// Allow metrics that match no prefix_filter.
+    "telemetry.filter_default" => telemetry.filter_default, default("true");
+}
+
+fn filters(it: &mut Reader<'_>) -> Option<Vec<String>> {
+    let mut rules = Vec::<String>::read(it)?;
+    for rule in rules.extract_if(.., |rule| !rule.starts_with(['+', '-'])) {
+        it.report.warn(format!(
+            "telemetry.prefix_filter: {rule:?} is ignored; begin it with + or -"
+        ));
+    }
+    Some(rules)
+}
+
+fn host_and_port(text: &str) -> Result<String, &'static str> {
+    if text.starts_with("unix:///") {
+        return Ok(text.to_owned());
+    }
+    // In Go, an empty host is this machine.
+    if text.starts_with(':') && text.matches(':').count() == 1 {
+        return host_and_port(&format!("127.0.0.1{text}"));
+    }
+    let parts = text.rsplit_once(':');
+    let is_good = parts.is_some_and(|(host, port)| {
+        !host.is_empty() && !host.contains(['/', ' ']) && port.parse::<u16>().is_ok()
+    });
+    if is_good {
+        Ok(text.to_owned())
+    } else {
+        Err("has to be a host and a port, as in 127.0.0.1:8125")
+    }
+}
+
+fn prefix(text: &str) -> Result<String, &'static str> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    if text.chars().all(is_plain) && !text.starts_with(|c: char| c.is_ascii_digit()) {
+        Ok(text.to_owned())
+    } else {
+        Err("may have only letters, digits, dots, dashes and underscores, and no digit first")
+    }
+}

@@ -1,202 +1,150 @@
 //! Settings of TLS.
 
-use serde_json::json;
+use super::reader::Reader;
+use crate::config::ConfigError;
+use crate::tls::{self, MinVersion};
 
-use super::setting::Group::Trust;
-use super::setting::{Kind, Setting};
-use crate::tls::MinVersion;
+settings! {
+    /// PEM file with the CA certificates that other agents' certificates must be signed by.
+    "tls.defaults.ca_file" => tls.defaults.ca_file, was(&["ca_file"]), reloaded;
 
-/// This group's rows in the table of settings.
-pub(super) const ROWS: &[Setting] = &[
-    Setting::new(
-        "tls.defaults.ca_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.defaults.ca_file),
-        "PEM file with the CA certificates that other agents' certificates must be signed by.",
-    )
-    .was(&["ca_file"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.ca_path",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.defaults_ca_path),
-        "Folder with such files, used if there is no ca_file.",
-    )
-    .was(&["ca_path"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.cert_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.defaults.cert_file),
-        "PEM file with this agent's certificate, followed by intermediate certificates if there are any. `quorate tls` creates one.",
-    )
-    .was(&["cert_file"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.key_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.defaults.key_file),
-        "PEM file with the unencrypted key of cert_file.",
-    )
-    .was(&["key_file"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.tls_min_version",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.defaults.min_version.map(MinVersion::as_str)),
-        "Oldest accepted version of TLS: TLSv1_2 or TLSv1_3.",
-    )
-    .default("TLSv1_2")
-    .was(&["tls_min_version"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.verify_incoming",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls.defaults.verify_incoming),
-        "On the server port, accept only TLS connections with a certificate signed by the CA. Needs ca_file, cert_file and key_file. Without it, a server with a certificate accepts connections with and without TLS.",
-    )
-    .default("false")
-    .was(&["verify_incoming"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.verify_outgoing",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls.defaults.verify_outgoing),
-        "Use TLS for connections to servers, and require a certificate signed by the CA. Needs \
-         ca_file.",
-    )
-    .default("false")
-    .was(&["verify_outgoing"])
-    .reloaded(),
-    Setting::new(
-        "tls.defaults.verify_server_hostname",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls.defaults.verify_server_hostname),
-        "Accept an agent as a server only if its certificate is for server.<datacenter>.<domain>, whatever its address is; with verify_incoming also for incoming connections of servers. Includes verify_outgoing.",
-    )
-    .default("false")
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.ca_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.internal_rpc.ca_file),
-        "As tls.defaults.ca_file, which it overrides for the server port.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.ca_path",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.internal_rpc_ca_path),
-        "As tls.defaults.ca_path, which it overrides for the server port.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.cert_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.internal_rpc.cert_file),
-        "As tls.defaults.cert_file, which it overrides for the server port.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.key_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.internal_rpc.key_file),
-        "As tls.defaults.key_file, which it overrides for the server port.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.tls_min_version",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls.internal_rpc.min_version.map(MinVersion::as_str)),
-        "As tls.defaults.tls_min_version, which it overrides for the server port.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.verify_incoming",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls.internal_rpc.verify_incoming),
-        "As tls.defaults.verify_incoming, which it overrides for the server port.",
-    )
-    .was(&["verify_incoming_rpc"])
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.verify_outgoing",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls.internal_rpc.verify_outgoing),
-        "As tls.defaults.verify_outgoing, which it overrides for the server port.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.internal_rpc.verify_server_hostname",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls.internal_rpc.verify_server_hostname),
-        "As tls.defaults.verify_server_hostname, which it overrides for the server port.",
-    )
-    .was(&["verify_server_hostname"])
-    .reloaded(),
-    Setting::new(
-        "tls.https.ca_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.https.ca_file),
-        "As tls.defaults.ca_file, which it overrides for the API over HTTPS: the CA certificates that clients' certificates must be signed by.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.https.ca_path",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.https_ca_path),
-        "As tls.defaults.ca_path, which it overrides for the API over HTTPS.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.https.cert_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.https.cert_file),
-        "As tls.defaults.cert_file, which it overrides for the API over HTTPS. Without either, ports.https stays closed.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.https.key_file",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.https.key_file),
-        "As tls.defaults.key_file, which it overrides for the API over HTTPS.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.https.tls_min_version",
-        Kind::Text,
-        Trust,
-        |c| json!(c.tls_extras.https.min_version.map(MinVersion::as_str)),
-        "As tls.defaults.tls_min_version, which it overrides for the API over HTTPS.",
-    )
-    .reloaded(),
-    Setting::new(
-        "tls.https.verify_incoming",
-        Kind::Switch,
-        Trust,
-        |c| json!(c.tls_extras.https.verify_incoming),
-        "Accept only API clients with a certificate signed by the CA. Without it, tls.defaults.verify_incoming.",
-    )
-    .was(&["verify_incoming_https"])
-    .reloaded(),
-];
+    /// Folder with such files, used if there is no ca_file.
+    "tls.defaults.ca_path" => tls_extras.defaults_ca_path, was(&["ca_path"]), reloaded;
+
+    /// PEM file with this agent's certificate, followed by intermediate certificates if there are
+    /// any. `quorate tls` creates one.
+    "tls.defaults.cert_file" => tls.defaults.cert_file, was(&["cert_file"]), reloaded;
+
+    /// PEM file with the unencrypted key of cert_file.
+    "tls.defaults.key_file" => tls.defaults.key_file, was(&["key_file"]), reloaded;
+
+    /// Oldest accepted version of TLS: TLSv1_2 or TLSv1_3.
+    "tls.defaults.tls_min_version" => tls.defaults.min_version = |it| it.parse(min_version),
+        default("TLSv1_2"), was(&["tls_min_version"]), reloaded;
+
+    /// On the server port, accept only TLS connections with a certificate signed by the CA. Needs
+    /// ca_file, cert_file and key_file. Without it, a server with a certificate accepts connections
+    /// with and without TLS.
+    "tls.defaults.verify_incoming" => tls.defaults.verify_incoming,
+        default("false"), was(&["verify_incoming"]), reloaded;
+
+    /// Use TLS for connections to servers, and require a certificate signed by the CA. Needs
+    /// ca_file.
+    "tls.defaults.verify_outgoing" => tls.defaults.verify_outgoing,
+        default("false"), was(&["verify_outgoing"]), reloaded;
+
+    /// Accept an agent as a server only if its certificate is for server.<datacenter>.<domain>,
+    /// whatever its address is; with verify_incoming also for incoming connections of servers.
+    /// Includes verify_outgoing.
+    "tls.defaults.verify_server_hostname" => tls.defaults.verify_server_hostname,
+        default("false"), reloaded;
+
+    /// As tls.defaults.ca_file, which it overrides for the server port.
+    "tls.internal_rpc.ca_file" => tls.internal_rpc.ca_file, reloaded;
+
+    /// As tls.defaults.ca_path, which it overrides for the server port.
+    "tls.internal_rpc.ca_path" => tls_extras.internal_rpc_ca_path, reloaded;
+
+    /// As tls.defaults.cert_file, which it overrides for the server port.
+    "tls.internal_rpc.cert_file" => tls.internal_rpc.cert_file, reloaded;
+
+    /// As tls.defaults.key_file, which it overrides for the server port.
+    "tls.internal_rpc.key_file" => tls.internal_rpc.key_file, reloaded;
+
+    /// As tls.defaults.tls_min_version, which it overrides for the server port.
+    "tls.internal_rpc.tls_min_version" => tls.internal_rpc.min_version = |it| it.parse(min_version),
+        reloaded;
+
+    /// As tls.defaults.verify_incoming, which it overrides for the server port.
+    "tls.internal_rpc.verify_incoming" => tls.internal_rpc.verify_incoming,
+        was(&["verify_incoming_rpc"]), reloaded;
+
+    /// As tls.defaults.verify_outgoing, which it overrides for the server port.
+    "tls.internal_rpc.verify_outgoing" => tls.internal_rpc.verify_outgoing, reloaded;
+
+    /// As tls.defaults.verify_server_hostname, which it overrides for the server port.
+    "tls.internal_rpc.verify_server_hostname" => tls.internal_rpc.verify_server_hostname,
+        was(&["verify_server_hostname"]), reloaded;
+
+    /// As tls.defaults.ca_file, which it overrides for the API over HTTPS: the CA certificates that
+    /// clients' certificates must be signed by.
+    "tls.https.ca_file" => tls_extras.https.ca_file, reloaded;
+
+    /// As tls.defaults.ca_path, which it overrides for the API over HTTPS.
+    "tls.https.ca_path" => tls_extras.https_ca_path, reloaded;
+
+    /// As tls.defaults.cert_file, which it overrides for the API over HTTPS. Without either,
+    /// ports.https stays closed.
+    "tls.https.cert_file" => tls_extras.https.cert_file, reloaded;
+
+    /// As tls.defaults.key_file, which it overrides for the API over HTTPS.
+    "tls.https.key_file" => tls_extras.https.key_file, reloaded;
+
+    /// As tls.defaults.tls_min_version, which it overrides for the API over HTTPS.
+    "tls.https.tls_min_version" => tls_extras.https.min_version = |it| it.parse(min_version),
+        reloaded;
+
+    /// Accept only API clients with a certificate signed by the CA. Without it,
+    /// tls.defaults.verify_incoming.
+    "tls.https.verify_incoming" => tls_extras.https.verify_incoming,
+        was(&["verify_incoming_https"]), reloaded;
+}
+
+/// Checks the effective settings of the server port and of HTTPS, and reports each contradiction
+/// once. The files are not read until the agent starts.
+pub(super) fn check(it: &mut Reader<'_>) {
+    let ports = [it.config.tls_of_rpc(), it.config.tls_of_https()];
+    for (is_wrong, text, hint) in ports.iter().flat_map(contradictions) {
+        let (text, from) = (text.to_owned(), hint.to_owned());
+        let error = ConfigError::Conflict { text, from };
+        if is_wrong && !it.report.errors.contains(&error) {
+            it.report.error(error);
+        }
+    }
+}
+
+/// Settings that contradict each other, with Consul's texts where it has them.
+fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5] {
+    let has_ca = rpc.ca_file.is_some();
+    let (has_cert, has_key) = (rpc.cert_file.is_some(), rpc.key_file.is_some());
+    [
+        (
+            rpc.verify_incoming && !has_ca,
+            "VerifyIncoming set but no CA certificates were provided",
+            "set ca_file in tls.defaults",
+        ),
+        (
+            rpc.verify_incoming && !(has_cert && has_key),
+            "VerifyIncoming requires either a Cert and Key pair in the configuration file, or \
+             auto_encrypt/auto_config be enabled",
+            "set cert_file and key_file in tls.defaults; the other two quorate does not have",
+        ),
+        (
+            rpc.verify_outgoing && !has_ca,
+            "VerifyOutgoing set but no CA certificates were provided",
+            "set ca_file in tls.defaults; verify_server_hostname includes verify_outgoing",
+        ),
+        (
+            has_cert && !has_key && !rpc.verify_incoming,
+            "cert_file is given without key_file",
+            "set key_file in the same block of tls",
+        ),
+        (
+            has_key && !has_cert && !rpc.verify_incoming,
+            "key_file is given without cert_file",
+            "set cert_file in the same block of tls",
+        ),
+    ]
+}
+
+/// Parses a TLS version; `tls12` is the form in Consul's old setting. Versions that are too old are
+/// accepted, because they only set a lower limit.
+fn min_version(word: &str) -> Result<MinVersion, &'static str> {
+    match word {
+        "TLSv1_0" | "TLSv1_1" | "TLSv1_2" | "TLS_AUTO" | "tls10" | "tls11" | "tls12" => {
+            Ok(MinVersion::V12)
+        }
+        "TLSv1_3" | "tls13" => Ok(MinVersion::V13),
+        _ => Err("is no version; valid versions are: [TLSv1_2 TLSv1_3]"),
+    }
+}

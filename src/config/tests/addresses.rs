@@ -122,7 +122,20 @@ fn gossip_and_the_api_may_listen_apart() {
     assert_eq!(config.gossip_bind().to_string(), "10.0.0.8:8301");
     assert_eq!(config.server_bind().to_string(), "0.0.0.0:8300");
     assert_eq!(config.http_binds()[0].to_string(), "10.0.0.9:8500");
-    let shown: Vec<String> = config.http_addrs.iter().map(ToString::to_string).collect();
+    let shown: Vec<String> = config
+        .api_addrs(false)
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     assert_eq!(shown, ["10.0.0.9", "unix:///run/api.sock"]);
     assert_eq!(config.api_ports().len(), 2);
+}
+
+#[test]
+fn listeners_follow_the_addresses_that_a_program_sets_after_loading() {
+    let mut config = config(&["--client=0.0.0.0"]);
+    config.bind_addr = [127, 0, 0, 2].into();
+    config.client_addrs = vec![[127, 0, 0, 3].into()];
+    assert_eq!(config.gossip_bind(), ([127, 0, 0, 2], 8301).into());
+    assert_eq!(config.http_binds(), [([127, 0, 0, 3], 8500).into()]);
 }

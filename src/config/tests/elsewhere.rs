@@ -1,7 +1,8 @@
 //! Settings of Consul without effect here: warnings, and errors if ignoring them would be unsafe.
 
 use super::{config, load, mistakes};
-use crate::config::{Kind, SETTINGS, Verdict, command};
+use crate::config::settings::{self, Verdict};
+use crate::config::{Kind, command};
 
 const DATA: &str = "--data-dir=/data";
 
@@ -130,13 +131,13 @@ fn every_key_and_flag_of_consul_is_known() {
 
 #[test]
 fn each_setting_without_effect_gets_its_verdict() {
-    for setting in SETTINGS.iter().filter(|setting| !setting.is_used()) {
+    for setting in settings::all().filter(|setting| !setting.is_used()) {
         let value = match setting.kind {
             Kind::Switch if setting.holds.contains(&"true") => "false",
             Kind::Switch => "true",
             Kind::Integer => "7",
             Kind::Text | Kind::Duration | Kind::List => "\"7s\"",
-            Kind::Map | Kind::Blocks | Kind::Any => "{ a = 1 }",
+            Kind::Map => "{ a = 1 }",
         };
         let (key, text) = (setting.key, format!("{} = {value}", setting.key));
         match setting.verdict {

@@ -181,10 +181,7 @@ fn every_key_has_the_value_that_consul_reports() {
         "/src/config/tests/examples/every-key.tsv"
     );
     let reported = std::fs::read_to_string(path).unwrap();
-    for setting in crate::config::SETTINGS
-        .iter()
-        .filter(|setting| setting.is_used())
-    {
+    for setting in crate::config::settings::all().filter(|setting| setting.is_used()) {
         let key = setting.key;
         let row = reported
             .lines()

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use clap::error::ErrorKind;
 
 use super::{config, load};
-use crate::config::{Kind, SETTINGS, Setting, command};
+use crate::config::{Kind, Setting, command, settings};
 
 /// For each setting a value that is not its default, as it is written in a file and as a flag.
 pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
@@ -198,7 +198,7 @@ pub(super) fn company(key: &str) -> &'static [&'static str] {
 #[test]
 fn every_setting_does_something_and_its_flag_does_the_same() {
     let sampled: Vec<&str> = SAMPLES.iter().map(|(key, ..)| *key).collect();
-    let used = || SETTINGS.iter().filter(|setting| setting.is_used());
+    let used = || settings::all().filter(|setting| setting.is_used());
     let table: Vec<&str> = used().map(|setting| setting.key).collect();
     assert_eq!(sampled, table);
     for (setting, (key, in_file, in_flag)) in used().zip(SAMPLES) {
@@ -221,17 +221,14 @@ fn a_switch_stands_alone_and_does_not_take_the_next_word() {
 #[test]
 fn help_tells_every_flag_with_its_default_in_its_chapter() {
     let help = command().render_long_help().to_string();
-    for setting in SETTINGS {
+    for setting in settings::all() {
         let Some(flag) = setting.flag else { continue };
         if !setting.is_used() {
             assert!(!help.contains(&format!("--{flag} ")), "{flag}");
             continue;
         }
         assert!(help.contains(&format!("--{flag}")), "{flag}");
-        assert!(
-            help.contains(&format!("{}:", setting.group.heading())),
-            "{flag}"
-        );
+        assert!(help.contains(&format!("{}:", setting.heading)), "{flag}");
         if let Some(default) = setting.default {
             assert!(help.contains(&format!("[default: {default}]")), "{flag}");
         }
@@ -244,22 +241,16 @@ fn help_tells_every_flag_with_its_default_in_its_chapter() {
 
 #[test]
 fn the_table_has_no_name_twice_and_lists_have_no_default() {
-    let keys = SETTINGS.iter().map(|setting| setting.key);
-    let former = SETTINGS
-        .iter()
-        .flat_map(|setting| setting.former.iter().copied());
-    let flags = SETTINGS.iter().filter_map(|setting| setting.flag);
+    let keys = settings::all().map(|setting| setting.key);
+    let former = settings::all().flat_map(|setting| setting.former.iter().copied());
+    let flags = settings::all().filter_map(|setting| setting.flag);
     let in_files: Vec<&str> = keys.chain(former).collect();
     for names in [in_files, flags.collect()] {
         let unique: BTreeSet<&str> = names.iter().copied().collect();
         assert_eq!(unique.len(), names.len());
     }
-    let is_plain = |kind| !matches!(kind, Kind::List | Kind::Map | Kind::Blocks | Kind::Any);
-    assert!(
-        SETTINGS
-            .iter()
-            .all(|s| s.default.is_none() || is_plain(s.kind))
-    );
+    let is_plain = |kind| !matches!(kind, Kind::List | Kind::Map);
+    assert!(settings::all().all(|s| s.default.is_none() || is_plain(s.kind)));
     let has_doc = |setting: &Setting| setting.doc.ends_with('.') == setting.is_used();
-    assert!(SETTINGS.iter().all(has_doc));
+    assert!(settings::all().all(has_doc));
 }

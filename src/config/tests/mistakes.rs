@@ -2,7 +2,7 @@
 
 use super::{Files, load, load_on, machine, mistakes};
 use crate::config::machine::Machine;
-use crate::config::{Kind, SETTINGS};
+use crate::config::{Kind, SETTINGS, settings};
 
 const DATA: &str = "--data-dir=/data";
 
@@ -71,10 +71,11 @@ fn an_element_of_a_list_is_told_with_its_own_line() {
 
 #[test]
 fn a_value_of_the_wrong_shape_is_refused_by_every_setting_and_named_with_its_place() {
-    for setting in SETTINGS {
+    for setting in settings::all() {
         let value = match setting.kind {
-            Kind::Any => continue,
-            Kind::Map | Kind::Blocks => "1",
+            Kind::List if setting.is_nested => "1",
+            _ if setting.is_nested => continue,
+            Kind::Map => "1",
             _ => "{ a = 1 }",
         };
         let told = mistakes(&[DATA, &format!("--hcl=\n{} = {value}", setting.key)]);
@@ -100,10 +101,10 @@ fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something()
             || (key.starts_with("tls.") && key.ends_with("_file"))
             || (key.starts_with("tls.") && key.ends_with("_path"))
     };
-    for setting in SETTINGS.iter().filter(|setting| setting.is_used()) {
+    for setting in SETTINGS {
         let value = match setting.kind {
-            Kind::Switch | Kind::Blocks | Kind::Any => continue,
-            _ if takes_all(setting.key) => continue,
+            Kind::Switch => continue,
+            _ if setting.is_nested || takes_all(setting.key) => continue,
             Kind::Integer => "99999999999999",
             Kind::Map => "{ \"a b\" = 1 }",
             Kind::Text | Kind::Duration | Kind::List => "\"no such/ thing\"",
@@ -407,4 +408,12 @@ fn what_only_follows_from_a_mistake_is_not_told() {
     }
     let told = load_on(&super::machine_with(&[]), &[&files.flag("a.json")]);
     assert_eq!(told.unwrap_err().iter().count(), 1);
+}
+
+#[test]
+fn an_empty_duration_is_refused() {
+    for setting in SETTINGS.iter().filter(|it| it.kind == Kind::Duration) {
+        let told = mistakes(&[DATA, &format!("--hcl={} = \"\"", setting.key)]);
+        assert!(told[0].contains("invalid duration: is empty"), "{told:?}");
+    }
 }

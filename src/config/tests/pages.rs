@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use crate::config::{Group, SETTINGS, Setting, Verdict};
+use crate::config::settings::{self, SETTINGS, Setting, Verdict};
 
 fn check(page: &str, wanted: &str) {
     super::generated::check(page, "the table of settings in src/config/settings", wanted);
@@ -22,11 +22,11 @@ fn code(text: Option<&str>, dash: &str) -> String {
 #[test]
 fn the_page_of_settings_is_that_of_the_program() {
     let mut page = String::new();
-    let mut group: Option<Group> = None;
-    for setting in SETTINGS.iter().filter(|setting| setting.is_used()) {
-        if group != Some(setting.group) {
-            group = Some(setting.group);
-            let heading = setting.group.heading();
+    let mut group = None;
+    for setting in SETTINGS {
+        if group != Some(setting.heading) {
+            group = Some(setting.heading);
+            let heading = setting.heading;
             let columns = "| setting in files | flag | default | what it is |\n|---|---|---|---|";
             write!(page, "\n## {heading}\n\n{columns}\n").unwrap();
         }
@@ -56,7 +56,7 @@ fn the_page_of_settings_is_that_of_the_program() {
 /// The settings with one verdict, one row for each reason.
 fn rows(title: &str, tests: &str, reason: fn(&Setting) -> Option<&'static str>) -> String {
     let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
-    for setting in SETTINGS {
+    for setting in settings::all() {
         let Some(why) = reason(setting) else { continue };
         let mut name = format!("`{}`", setting.key);
         for former in setting.former {
@@ -97,7 +97,7 @@ fn the_page_on_compatibility_has_a_verdict_on_every_setting_of_consul() {
     let tests = "`every_setting_does_something_and_its_flag_does_the_same` and \
                  `every_key_has_the_value_that_consul_reports`";
     let works = rows("Works", tests, |setting| {
-        (setting.verdict == Verdict::Works).then(|| setting.group.heading())
+        (setting.verdict == Verdict::Works).then_some(setting.heading)
     });
     let refused = rows("Refused", TEST, |setting| match setting.verdict {
         Verdict::Refused(why) => Some(why),

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use super::flags::{SAMPLES, company};
 use super::{config, load_given, machine};
 use crate::config::command::CommandLine;
-use crate::config::{Group, Kind, SETTINGS, Setting, command};
+use crate::config::{Kind, SETTINGS, Setting, command};
 
 /// The width of comment lines.
 const COLUMNS: usize = 96;
@@ -62,18 +62,18 @@ fn reference() -> String {
          or TOML; settings of several files are merged, the last one wins, lists append.",
         "",
     );
-    let mut group: Option<Group> = None;
+    let mut group = None;
     let mut blocks: Vec<&str> = Vec::new();
-    for setting in SETTINGS.iter().filter(|setting| setting.is_used()) {
+    for setting in SETTINGS {
         let mut outer: Vec<&str> = setting.key.split('.').collect();
         outer.pop();
         while !outer.starts_with(&blocks) {
             blocks.pop();
             writeln!(text, "{}}}", "  ".repeat(blocks.len())).unwrap();
         }
-        if group != Some(setting.group) {
-            group = Some(setting.group);
-            write!(text, "\n\n### {}\n", setting.group.heading()).unwrap();
+        if group != Some(setting.heading) {
+            group = Some(setting.heading);
+            write!(text, "\n\n### {}\n", setting.heading).unwrap();
         }
         text.push('\n');
         for block in &outer[blocks.len()..] {

@@ -241,7 +241,11 @@ fn what_describe_shows_is_a_configuration_that_means_the_same() {
         "--client=127.0.0.1 ::1",
     ]);
     let files = Files::new(&[("all.json", &config.describe().to_string())]);
-    let again = load(&[&files.flag("all.json")]).unwrap().config;
+    let mut again = load(&[&files.flag("all.json")]).unwrap().config;
+    // The description spells out the addresses that were inherited.
+    assert_eq!(again.serf_lan_addr.take(), Some(config.bind_addr));
+    assert_eq!(again.http_addrs.take(), Some(config.api_addrs(false)));
+    assert_eq!(again.https_addrs.take(), Some(config.api_addrs(true)));
     assert_eq!(again, config);
 }
 

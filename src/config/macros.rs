@@ -1,0 +1,54 @@
+//! Macros that declare the types of a configuration.
+
+/// Declares a struct and its function `unset`, which returns the value that the table of settings
+/// starts from: each field has the value after its `=`, or else its type's default. `unset` is not
+/// a public `Default`, because its result is not a valid configuration.
+macro_rules! with_unset {
+    (@value) => { Default::default() };
+    (@value $value:expr) => { $value };
+    ($(#[$meta:meta])* pub struct $name:ident {
+        $($(#[$doc:meta])* pub $field:ident: $type:ty $(= $value:expr)?,)+
+    }) => {
+        $(#[$meta])*
+        pub struct $name {
+            $($(#[$doc])* pub $field: $type,)+
+        }
+
+        impl $name {
+            /// `None` if a placeholder fails to parse, which is a bug.
+            pub(super) fn unset() -> Option<Self> {
+                Some(Self { $($field: with_unset!(@value $($value)?),)+ })
+            }
+        }
+    };
+}
+
+/// Declares an enum whose values are written as words.
+macro_rules! words {
+    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)+ }) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum $name {
+            $($(#[$variant_doc])* $variant,)+
+        }
+
+        impl $name {
+            /// The word in the documentation.
+            pub const fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $word,)+
+                }
+            }
+
+            /// The value for a word, in upper or lower case.
+            pub(super) fn from_word(word: &str) -> Option<Self> {
+                $(if word.eq_ignore_ascii_case($word) {
+                    return Some(Self::$variant);
+                })+
+                None
+            }
+        }
+    };
+}
+
+pub(super) use {with_unset, words};

@@ -1,0 +1,107 @@
+//! What the type of a `Config` field implies for its setting: how it is written, shown and read.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use serde_json::{Value, json};
+
+use super::Kind;
+use super::reader::{COUNT_MAX, Reader, duration};
+use crate::config::{
+    ApiAddress, BootstrapSafety, GossipKey, LogLevel, Mode, RecursorStrategy, ScriptChecks, Texts,
+    mask,
+};
+use crate::telemetry::Facility;
+use crate::tls::MinVersion;
+use crate::types::duration::format_short;
+use crate::types::{Datacenter, NodeId, NodeName};
+
+/// A type in which a setting is stored.
+pub(super) trait Field {
+    /// The type of the setting in files and flags.
+    const KIND: Kind;
+
+    /// The value as it would be written in a JSON file, with secrets masked.
+    fn show(&self) -> Value;
+}
+
+macro_rules! fields {
+    ($($($type:ty),+ => $kind:ident, |$it:pat_param| $show:expr;)+) => {$($(
+        impl Field for $type {
+            const KIND: Kind = Kind::$kind;
+
+            fn show(&self) -> Value {
+                let $it = self;
+                json!($show)
+            }
+        }
+    )+)+};
+}
+
+fields! {
+    bool => Switch, |it| it;
+    Mode => Switch, |it| *it == Self::Server;
+    ScriptChecks => Switch, |it| *it != Self::Off;
+    u8, u16, u32, u64, usize => Integer, |it| it;
+    Duration => Duration, |it| format_short(*it);
+    String, PathBuf, IpAddr, SocketAddr, NodeName, Datacenter => Text, |it| it;
+    NodeId, IpNet, ApiAddress => Text, |it| it.to_string();
+    BootstrapSafety, LogLevel, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
+    GossipKey => Text, |_| mask::HIDDEN;
+    Texts => List, |it| it.iter().map(mask::query).collect::<Vec<_>>();
+    // A service, check or watch. Only its name is shown: the rest may contain tokens and passwords.
+    Value => Map, |it| ["name", "id", "type"].iter().find_map(|key| it.get(key));
+}
+
+impl<T: Field> Field for Option<T> {
+    const KIND: Kind = T::KIND;
+
+    fn show(&self) -> Value {
+        self.as_ref().map_or(Value::Null, T::show)
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    const KIND: Kind = Kind::List;
+
+    fn show(&self) -> Value {
+        self.iter().map(T::show).collect()
+    }
+}
+
+impl<T: Field> Field for BTreeMap<String, T> {
+    const KIND: Kind = Kind::Map;
+
+    fn show(&self) -> Value {
+        self.iter().map(|(name, it)| (name, it.show())).collect()
+    }
+}
+
+/// A type that is read in a standard way, so that a row needs no function of its own.
+pub(super) trait Plain: Sized {
+    /// `None` if the value is absent, or invalid and reported.
+    fn read(it: &mut Reader<'_>) -> Option<Self>;
+}
+
+macro_rules! plain {
+    ($($($type:ty),+ => |$it:ident| $read:expr;)+) => {$($(
+        impl Plain for $type {
+            fn read($it: &mut Reader<'_>) -> Option<Self> {
+                $read
+            }
+        }
+    )+)+};
+}
+
+plain! {
+    bool => |it| it.value()?.to_bool();
+    u16 => |it| it.number(0..=i64::from(Self::MAX));
+    u32, u64, usize => |it| it.number(0..=COUNT_MAX);
+    Duration => |it| it.parse_required(duration);
+    String, PathBuf => |it| it.text().map(Self::from);
+    Vec<String> => |it| it.list(|text| Ok(text.to_owned()));
+    Option<bool>, Option<String>, Option<PathBuf> => |it| Plain::read(it).map(Some);
+}

@@ -1,0 +1,47 @@
+//! Settings of Consul that have no effect here: warns about missing features, and refuses settings
+//! that would be unsafe to ignore.
+
+use figment::value::Value;
+
+use super::Verdict;
+use super::reader::Reader;
+use crate::config::merged::plain_text;
+
+/// Warns once for all settings of the same missing feature.
+pub(super) fn check(it: &mut Reader<'_>) {
+    let mut missing: Vec<(&str, Vec<&str>)> = Vec::new();
+    for setting in super::all() {
+        it.setting = setting;
+        let Some(value) = it.value().filter(|value| !is_harmless(it, value)) else {
+            continue;
+        };
+        match setting.verdict {
+            Verdict::Works | Verdict::Idle(_) => {}
+            Verdict::Refused(why) => it.refuse(value, why),
+            Verdict::Missing(what) => match missing.iter_mut().find(|row| row.0 == what) {
+                Some((_, keys)) => keys.push(setting.key),
+                None => missing.push((what, vec![setting.key])),
+            },
+        }
+    }
+    for (what, keys) in missing {
+        let verb = if keys.len() == 1 { "has" } else { "have" };
+        let keys = keys.join(", ");
+        it.report.warn(format!("{keys} {verb} no effect: {what}"));
+    }
+}
+
+/// Whether a value changes nothing: it describes what this program does anyway, or its feature
+/// is switched off.
+fn is_harmless(it: &Reader<'_>, value: &Value) -> bool {
+    let (setting, text) = (it.setting, plain_text(value));
+    let is_off = |key: &str| it.merged.find(key).and_then(Value::to_bool) == Some(false);
+    let holds = |word: &&str| match word.strip_prefix('=') {
+        Some(key) => {
+            let other = it.merged.text(key).unwrap_or_default();
+            text.eq_ignore_ascii_case(other)
+        }
+        None => text == **word,
+    };
+    text.is_empty() || setting.master.is_some_and(is_off) || setting.holds.iter().any(holds)
+}
