@@ -99,7 +99,7 @@ impl Record {
         let client = self.agent.client(&world.env)?;
         let own = client.get("/v1/agent/self", "", &[]).await;
         let own = own.and_then(|got| got.json_or_null());
-        let own = own.map_err(|error| Failure::new(format!("Error querying agent: {error}")))?;
+        let own = own.map_err(Failure::context("Error querying agent"))?;
         let has_profiles = own.pointer("/DebugConfig/enable_debug") == Some(&true.into());
         let dir: PathBuf = match &self.output {
             Some(path) => path.components().collect(),

@@ -72,7 +72,7 @@ impl Event {
             .put("/v1/event/fire/", &self.name, &params, payload.into())
             .await;
         let fired: Result<Value, _> = fired.and_then(|got| got.json());
-        let fired = fired.map_err(|error| Failure::new(format!("Error firing event: {error}")))?;
+        let fired = fired.map_err(Failure::context("Error firing event"))?;
         let id = fired.get("ID").and_then(Value::as_str).unwrap_or_default();
         world.out.line(format!("Event ID: {id}"));
         Ok(())

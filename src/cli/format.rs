@@ -26,8 +26,8 @@ impl Format {
 
 /// Prints a value as indented JSON. Texts are not changed; JSON escapes control characters.
 pub(super) fn print_json(value: &impl Serialize, world: &mut World) -> Result<(), Failure> {
-    let text = serde_json::to_string_pretty(value)
-        .map_err(|error| Failure::new(format!("Error printing JSON: {error}")))?;
+    let text =
+        serde_json::to_string_pretty(value).map_err(Failure::context("Error printing JSON"))?;
     world.out.raw_line(text);
     Ok(())
 }

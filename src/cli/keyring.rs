@@ -91,7 +91,7 @@ impl Keyring {
         } else {
             self.print(&client, world).await
         };
-        done.map_err(|error| Failure::new(format!("error: {error}")))
+        done.map_err(Failure::context("error"))
     }
 
     fn check(&self, changes: usize) -> Result<(), Failure> {

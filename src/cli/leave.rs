@@ -40,7 +40,7 @@ impl Leave {
         }
         let client = self.agent.client(&world.env)?;
         let stages = self.stages(&client, world).await;
-        stages.map_err(|error| Failure::new(format!("Error leaving: {error}")))?;
+        stages.map_err(Failure::context("Error leaving"))?;
         world.out.line("Graceful leave complete");
         Ok(())
     }
@@ -125,7 +125,7 @@ impl ForceLeave {
         let asked = client
             .put("/v1/agent/force-leave/", name, &params, Bytes::new())
             .await;
-        asked.map_err(|error| Failure::new(format!("Error force leaving: {error}")))?;
+        asked.map_err(Failure::context("Error force leaving"))?;
         Ok(())
     }
 }

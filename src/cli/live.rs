@@ -51,9 +51,7 @@ pub(super) async fn watch(
     };
     tokio::select! {
         biased;
-        caught = tokio::signal::ctrl_c() => caught.map_err(|error| {
-            Failure::new(format!("Error waiting for an interrupt: {error}"))
-        }),
+        caught = tokio::signal::ctrl_c() => caught.map_err(Failure::context("Error waiting for an interrupt")),
         ended = watching => ended,
     }
 }

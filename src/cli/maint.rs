@@ -103,8 +103,7 @@ impl Maint {
         let client = self.agent.client(&world.env)?;
         let got = client.get("/v1/agent/checks", "", &[]).await;
         let checks: Result<BTreeMap<String, Check>, _> = got.and_then(|got| got.json());
-        let checks =
-            checks.map_err(|error| Failure::new(format!("Error getting checks: {error}")))?;
+        let checks = checks.map_err(Failure::context("Error getting checks"))?;
         for check in checks.values() {
             let mut lines = Vec::new();
             if check.id == NODE_CHECK {

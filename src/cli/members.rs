@@ -60,7 +60,7 @@ impl Members {
     /// Asks the agent and prints a table. Returns false if no member matches.
     pub(super) async fn run(self, world: &mut World) -> Result<bool, Failure> {
         let status = Regex::new(&self.status)
-            .map_err(|error| Failure::new(format!("Failed to compile status regexp: {error}")))?;
+            .map_err(Failure::context("Failed to compile status regexp"))?;
         let client = self.agent.client(&world.env)?;
         if self.watch {
             let look = async || self.look(&client, &status).await;
@@ -86,8 +86,7 @@ impl Members {
         params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
         let asked = client.get("/v1/agent/members", "", &params).await;
         let members: Result<Vec<MemberJson>, _> = asked.and_then(|got| got.json());
-        let mut members =
-            members.map_err(|error| Failure::new(format!("Error retrieving members: {error}")))?;
+        let mut members = members.map_err(Failure::context("Error retrieving members"))?;
         members.retain(|member| status.is_match(status_word(member)));
         members.iter_mut().for_each(complete);
         members.sort_by_cached_key(order);

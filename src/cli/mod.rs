@@ -104,9 +104,7 @@ impl World {
             env: texts.collect(),
         }
     }
-}
 
-impl World {
     /// The current time, for display.
     fn time_of_day() -> String {
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -139,6 +137,11 @@ impl Failure {
             text: text.into(),
             is_misuse: false,
         }
+    }
+
+    /// For `map_err`: converts an error to the message "WHAT: ERROR".
+    fn context<E: fmt::Display>(what: &str) -> impl Fn(E) -> Self {
+        move |error| Self::new(format!("{what}: {error}"))
     }
 
     fn misuse(text: impl Into<String>) -> Self {

@@ -36,8 +36,7 @@ impl Monitor {
         let mut params = vec![("loglevel", self.log_level.as_str())];
         params.extend(self.log_json.then_some(("logjson", "true")));
         let log = client.stream("/v1/agent/monitor", &params, None).await;
-        let mut log =
-            log.map_err(|error| Failure::new(format!("Error starting monitor: {error}")))?;
+        let mut log = log.map_err(Failure::context("Error starting monitor"))?;
         while let Ok(Some(lines)) = log.next().await {
             // The agent has escaped control characters.
             world.out.raw(lines);

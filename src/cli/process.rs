@@ -25,9 +25,7 @@ pub(super) struct Interrupt([Signal; 2]);
 
 impl Interrupt {
     pub(super) fn listen() -> Result<Self, Failure> {
-        let open = |kind| {
-            signal(kind).map_err(|error| Failure::new(format!("Error handling signals: {error}")))
-        };
+        let open = |kind| signal(kind).map_err(Failure::context("Error handling signals"));
         Ok(Self([
             open(SignalKind::interrupt())?,
             open(SignalKind::terminate())?,

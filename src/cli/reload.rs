@@ -20,7 +20,7 @@ impl Reload {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let asked = client.put("/v1/agent/reload", "", &[], Bytes::new()).await;
-        asked.map_err(|error| Failure::new(format!("Error reloading: {error}")))?;
+        asked.map_err(Failure::context("Error reloading"))?;
         world.out.line("Configuration reload triggered");
         Ok(())
     }

@@ -40,12 +40,11 @@ impl Rtt {
             let text = "Node names must be specified as <node name>.<datacenter> with -wan";
             return Err(Failure::new(text));
         }
-        let failed = |what| move |error| Failure::new(format!("{what}: {error}"));
         let client = self.agent.client(&world.env)?;
         let second = self.second(&client).await;
-        let second = second.map_err(failed("Unable to look up agent info"))?;
+        let second = second.map_err(Failure::context("Unable to look up agent info"))?;
         let known = self.coordinates(&client).await;
-        let known = known.map_err(failed("Error getting coordinates"))?;
+        let known = known.map_err(Failure::context("Error getting coordinates"))?;
         let find = |name: &str| {
             let found = known.iter().find(|it| it.node.eq_ignore_ascii_case(name));
             let missing = || Failure::new(format!("Could not find a coordinate for node {name:?}"));

@@ -27,8 +27,7 @@ impl Validate {
     /// Prints the warnings and the result, with every mistake.
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
         if self.paths.is_empty() {
-            let text = "Must specify at least one config file or directory";
-            return Err(Failure::new(text));
+            return Err(Failure::new(config::ConfigError::NoFiles.to_string()));
         }
         let checked = config::load_files(&self.paths, self.format.as_deref(), check_query);
         let warnings = checked

@@ -45,31 +45,16 @@ pub(super) struct Watch {
     kind: String,
 
     /// The key, for key
-    #[arg(
-        long,
-        value_name = "KEY",
-        default_value = "",
-        hide_default_value = true
-    )]
-    key: String,
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
 
     /// The prefix, for keyprefix
-    #[arg(
-        long,
-        value_name = "PREFIX",
-        default_value = "",
-        hide_default_value = true
-    )]
-    prefix: String,
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<String>,
 
     /// The service, for service and checks
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    service: String,
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
 
     /// Only instances with this tag; may be repeated
     #[arg(long, value_name = "TAG")]
@@ -80,22 +65,12 @@ pub(super) struct Watch {
     passingonly: bool,
 
     /// The state, for checks
-    #[arg(
-        long,
-        value_name = "STATE",
-        default_value = "",
-        hide_default_value = true
-    )]
-    state: String,
+    #[arg(long, value_name = "STATE")]
+    state: Option<String>,
 
     /// The name, for event
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    name: String,
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
 
     /// Only entries that match this expression
     #[arg(long, value_name = "EXPRESSION")]
@@ -157,13 +132,13 @@ impl Watch {
     fn watched(&self) -> Watched {
         Watched {
             kind: self.kind.clone(),
-            key: self.key.clone(),
-            prefix: self.prefix.clone(),
-            service: self.service.clone(),
+            key: self.key.clone().unwrap_or_default(),
+            prefix: self.prefix.clone().unwrap_or_default(),
+            service: self.service.clone().unwrap_or_default(),
             tags: self.tag.clone(),
             passing_only: self.passingonly,
-            state: self.state.clone(),
-            name: self.name.clone(),
+            state: self.state.clone().unwrap_or_default(),
+            name: self.name.clone().unwrap_or_default(),
             filter: self.filter.clone().unwrap_or_default(),
             // Staleness and datacenter are set by the options that all reading commands have.
             is_stale: false,

@@ -80,7 +80,7 @@ fn format_of(path: &Path) -> Option<Format> {
 
 /// Reads a file and adds its settings.
 pub(super) fn take(file: &Found, layers: &mut Layers<'_>) -> Result<(), ConfigError> {
-    let place = Place::file(&shown(&file.path));
+    let place = Place::start_of(shown(&file.path));
     let text = read(&file.path)?;
     take_text(&text, file.format, &place, layers)
 }

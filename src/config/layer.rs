@@ -35,7 +35,7 @@ pub(super) struct Given {
 
 impl figment::Provider for Given {
     fn metadata(&self) -> Metadata {
-        Metadata::from(self.place.kind(), self.place.to_string())
+        Metadata::from(self.setting.key, self.place.to_string())
     }
 
     fn data(&self) -> Result<Map<Profile, Dict>, figment::Error> {

@@ -179,7 +179,7 @@ fn take_defaults(dev: bool, layers: &mut Layers<'_>) {
             layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Default);
         }
         if let Some(default) = setting.dev.filter(|_| dev) {
-            layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Dev);
+            layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Flag("dev"));
         }
     }
 }
@@ -213,7 +213,7 @@ fn take_sources(given: CommandLine, layers: &mut Layers<'_>) {
     }
     take_flags(others, layers);
     for (at, text) in given.fragments.iter().enumerate() {
-        let place = Place::fragment(at + 1);
+        let place = Place::start_of(format!("-hcl#{}", at + 1));
         if let Err(error) = files::take_text(text, Format::Hcl, &place, layers) {
             layers.report().error(error);
         }

@@ -4,13 +4,13 @@
 //! changed. Unknown values are `null`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 
 use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, redact};
 use serde_json::{Value, json};
 
 use super::lookups::{Ended, Lookups, Outcome};
 use super::{Count, World, explain};
+use crate::agent::chain;
 
 /// Waits for all lookups and prints the object. Errors are part of it, and are also printed for
 /// people.
@@ -109,7 +109,7 @@ fn gaps(all: &[Ended<'_>]) -> Vec<Value> {
             json!({
                 "part": gap.part,
                 "kind": gap.error.kind().as_str(),
-                "error": line(&gap.error),
+                "error": chain(&gap.error),
                 "string": redact(ended.text),
             })
         };
@@ -122,11 +122,11 @@ fn errors(all: &[Ended<'_>]) -> Vec<Value> {
     let of = |ended: &Ended<'_>| {
         let (kind, error, at) = match &ended.outcome {
             Outcome::Answered(_) => return None,
-            Outcome::Failed(error) => (error.kind(), line(error), None),
+            Outcome::Failed(error) => (error.kind(), chain(error), None),
             Outcome::Refused(error) => {
                 let picture = quorate_providers::picture(ended.text, error);
                 let at = picture.map(|picture| picture.to_string());
-                (quorate_providers::Kind::Query, line(error), at)
+                (quorate_providers::Kind::Query, chain(error), at)
             }
         };
         Some(json!({
@@ -172,15 +172,4 @@ fn seen(instance: &Instance, fate: &Fate, text: &str) -> Value {
         "addresses": instance.addresses.iter().map(address).collect::<Vec<_>>(),
         "string": redact(text),
     })
-}
-
-/// An error with its causes on one line.
-fn line(error: &dyn Error) -> String {
-    let mut words = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        words = format!("{words}: {error}");
-        cause = error.source();
-    }
-    words
 }

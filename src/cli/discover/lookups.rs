@@ -135,19 +135,6 @@ impl<'a> Lookups<'a> {
     }
 }
 
-impl Count {
-    /// Counts a result, except for its addresses.
-    pub(super) const fn add(&mut self, outcome: &Outcome) {
-        match outcome {
-            Outcome::Refused(_) | Outcome::Failed(_) => self.missing += 1,
-            Outcome::Answered(answer) => {
-                self.answered += 1;
-                self.missing += answer.gaps.len();
-            }
-        }
-    }
-}
-
 /// The errors of a result, each with its causes on separate lines.
 pub(super) fn problems(ended: &Ended<'_>) -> Vec<String> {
     match &ended.outcome {

@@ -17,7 +17,7 @@ use std::error::Error;
 
 use quorate_providers::{Io, Limits, QueryError};
 
-use self::lookups::Lookups;
+use self::lookups::{Lookups, Outcome};
 use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
 use crate::config::parse_duration;
 
@@ -114,6 +114,17 @@ struct Count {
 }
 
 impl Count {
+    /// Counts a result, except for its addresses.
+    const fn add(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Refused(_) | Outcome::Failed(_) => self.missing += 1,
+            Outcome::Answered(answer) => {
+                self.answered += 1;
+                self.missing += answer.gaps.len();
+            }
+        }
+    }
+
     /// The exit code. Too few addresses take precedence over gaps.
     const fn code(self, at_least: usize) -> u8 {
         if self.answered == 0 {

@@ -91,7 +91,7 @@ impl Get {
         params.extend(shape);
         let found = client.find(PATH, key, &params).await;
         let read = found.and_then(|got| got.map(|got| got.json()).transpose());
-        read.map_err(|error| Failure::new(format!("Error querying Consul agent: {error}")))
+        read.map_err(Failure::context("Error querying Consul agent"))
     }
 
     async fn print_keys(

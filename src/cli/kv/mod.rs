@@ -6,6 +6,9 @@ mod get;
 mod put;
 mod transfer;
 
+use std::fs::File;
+use std::io::Read;
+
 use super::{Failure, World};
 use crate::http::{ClientError, Got};
 
@@ -46,6 +49,25 @@ fn one_key(args: &[String]) -> Result<&str, Failure> {
         [key] => Ok(without_slash(key)),
         more => Err(too_many("1", more.len())),
     }
+}
+
+/// Reads a DATA argument: up to `limit` bytes of `@FILE` or of standard input (`-`), or else the
+/// argument itself.
+fn read_data(data: &str, limit: u64, world: &mut World) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    let mut read = |from: &mut dyn Read| from.take(limit).read_to_end(&mut bytes);
+    if let Some(path) = data.strip_prefix('@') {
+        File::open(path)
+            .and_then(|mut file| read(&mut file))
+            .map_err(Failure::context(&format!(
+                "Error! Failed to read file {path}"
+            )))?;
+    } else if data == "-" {
+        read(&mut *world.stdin).map_err(Failure::context("Error! Failed to read stdin"))?;
+    } else {
+        return Ok(data.into());
+    }
+    Ok(bytes)
 }
 
 fn too_many(expected: &str, count: usize) -> Failure {

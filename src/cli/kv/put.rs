@@ -1,12 +1,9 @@
 //! `kv put`.
 
-use std::fs::File;
-use std::io::Read;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::{PATH, is_done, missing_key, too_many, without_slash};
+use super::{PATH, is_done, missing_key, read_data, too_many, without_slash};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::config::WRITE_BYTES_MAX;
@@ -81,12 +78,14 @@ impl Put {
             let text = "Error! Missing -session (required with -acquire and -release)";
             return Err(Failure::new(text));
         }
-        let mut value = read_data(data, &mut *world.stdin)
-            .map_err(|why| Failure::new(format!("Error! {why}")))?;
+        // Read more than the largest value takes in base64, so that the agent refuses an oversized
+        // value instead of storing a truncated one.
+        let limit = u64::try_from(WRITE_BYTES_MAX).unwrap_or(u64::MAX) * 4 / 3 + 8;
+        let mut value = read_data(data, limit, world)?;
         if self.base64 {
-            value = STANDARD.decode(value).map_err(|error| {
-                Failure::new(format!("Error! Cannot base 64 decode data: {error}"))
-            })?;
+            value = STANDARD
+                .decode(value)
+                .map_err(Failure::context("Error! Cannot base 64 decode data"))?;
         }
         let client = self.agent.client(&world.env)?;
         let (index, flags) = (self.modify_index.to_string(), self.flags.to_string());
@@ -120,22 +119,4 @@ impl Put {
             "CAS failed"
         }
     }
-}
-
-/// Reads the value. It reads one byte more than a value may have, so that the agent refuses a value
-/// that is too long, instead of storing a part of it.
-fn read_data(data: &str, stdin: &mut dyn Read) -> Result<Vec<u8>, String> {
-    let bound = u64::try_from(WRITE_BYTES_MAX).unwrap_or(u64::MAX) * 4 / 3 + 8;
-    let mut value = Vec::new();
-    let mut read = |from: &mut dyn Read| from.take(bound).read_to_end(&mut value).map(drop);
-    if let Some(path) = data.strip_prefix('@') {
-        File::open(path)
-            .and_then(|mut file| read(&mut file))
-            .map_err(|error| format!("Failed to read file {path}: {error}"))?;
-    } else if data == "-" {
-        read(stdin).map_err(|error| format!("Failed to read stdin: {error}"))?;
-    } else {
-        value = data.as_bytes().to_vec();
-    }
-    Ok(value)
 }

@@ -1,13 +1,10 @@
 //! `kv export` and `kv import`: keys as JSON, in the format of Consul's commands.
 
-use std::fs::File;
-use std::io::Read;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::{PATH, one_key, without_slash};
+use super::{PATH, one_key, read_data, without_slash};
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::http::LockedKvJson;
@@ -71,7 +68,7 @@ impl Export {
         let found = client.find(PATH, prefix, &params).await;
         let found = found.and_then(|got| got.map(|got| got.json()).transpose());
         let found: Option<Vec<LockedKvJson>> =
-            found.map_err(|error| Failure::new(format!("Error querying Consul agent: {error}")))?;
+            found.map_err(Failure::context("Error querying Consul agent"))?;
         let entries = found.unwrap_or_default().into_iter().map(|entry| Entry {
             key: entry.kv.key,
             flags: entry.kv.flags,
@@ -82,7 +79,7 @@ impl Export {
         let indent = serde_json::ser::PrettyFormatter::with_indent(b"\t");
         let mut serializer = serde_json::Serializer::with_formatter(&mut text, indent);
         let written = entries.serialize(&mut serializer);
-        written.map_err(|error| Failure::new(format!("Error exporting KV data: {error}")))?;
+        written.map_err(Failure::context("Error exporting KV data"))?;
         world.out.raw_line(text);
         Ok(())
     }
@@ -96,7 +93,7 @@ impl Import {
             [data] => data,
             more => return Err(super::too_many("1", more.len())),
         };
-        let text = text_of(data, &mut *world.stdin)
+        let text = text_of(&read_data(data, IMPORT_BYTES_MAX, world)?)
             .map_err(|why| Failure::new(format!("Error! {why}")))?;
         let wrong =
             |error: &dyn std::fmt::Display| Failure::new(format!("Cannot unmarshal data: {error}"));
@@ -128,20 +125,9 @@ impl Import {
     }
 }
 
-fn text_of(data: &str, stdin: &mut dyn Read) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let mut read = |from: &mut dyn Read| from.take(IMPORT_BYTES_MAX).read_to_end(&mut bytes);
-    if let Some(path) = data.strip_prefix('@') {
-        File::open(path)
-            .and_then(|mut file| read(&mut file))
-            .map_err(|error| format!("Failed to read file {path}: {error}"))?;
-    } else if data == "-" {
-        read(stdin).map_err(|error| format!("Failed to read stdin: {error}"))?;
-    } else {
-        return Ok(data.to_owned());
-    }
+fn text_of(bytes: &[u8]) -> Result<String, String> {
     if u64::try_from(bytes.len()) == Ok(IMPORT_BYTES_MAX) {
         return Err("The data has 1 GiB or more; import it in parts".to_owned());
     }
-    quorate_providers::decode_text(&bytes).map_err(|error| format!("The data {error}"))
+    quorate_providers::decode_text(bytes).map_err(|error| format!("The data {error}"))
 }

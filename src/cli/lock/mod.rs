@@ -99,7 +99,7 @@ impl Lock {
             name => name.to_owned(),
         };
         let claim = Claim::open(client, self.server.clone(), prefix, limit, &name).await;
-        let claim = claim.map_err(|error| Failure::new(format!("Lock setup failed: {error}")))?;
+        let claim = claim.map_err(Failure::context("Lock setup failed"))?;
         self.say(world, "Attempting lock acquisition");
         let code = match self.acquire(&claim, &mut interrupt).await {
             Ok(()) => self.supervise(program, &claim, &mut interrupt, world).await,
@@ -107,7 +107,7 @@ impl Lock {
         };
         let released = claim.release().await;
         let code = code?;
-        released.map_err(|error| Failure::new(format!("Lock release failed: {error}")))?;
+        released.map_err(Failure::context("Lock release failed"))?;
         Ok(code)
     }
 
@@ -147,7 +147,7 @@ impl Lock {
     ) -> Result<u8, Failure> {
         self.say(world, "Starting handler");
         let mut child = Child::start(program_command(program, self.shell), self.pass_stdin)
-            .map_err(|error| Failure::new(format!("Error starting handler: {error}")))?;
+            .map_err(Failure::context("Error starting handler"))?;
         let ended = tokio::select! {
             ended = child.wait() => ended,
             () = interrupt.received() => {

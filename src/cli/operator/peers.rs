@@ -82,7 +82,7 @@ impl TransferLeader {
         let path = "/v1/operator/raft/transfer-leader";
         let asked = client.post(path, "", &params, Bytes::new()).await;
         // Consul has this spelling, and scripts search for it.
-        asked.map_err(|error| Failure::new(format!("Error transfering leadership: {error}")))?;
+        asked.map_err(Failure::context("Error transfering leadership"))?;
         world.out.line("Success");
         Ok(())
     }

@@ -58,8 +58,7 @@ impl Instances {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let report = self.fetch(&client).await;
-        let report =
-            report.map_err(|error| Failure::new(format!("Error fetching usage: {error}")))?;
+        let report = report.map_err(Failure::context("Error fetching usage"))?;
         if self.format.is_json() {
             return print_json(&report, world);
         }

@@ -51,7 +51,7 @@ impl Restore {
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
         let sent = client.stream("/v1/snapshot", &params, Some(packed.into()));
         sent.await
-            .map_err(|error| Failure::new(format!("Error restoring snapshot: {error}")))?;
+            .map_err(Failure::context("Error restoring snapshot"))?;
         world.out.line("Restored snapshot");
         Ok(())
     }

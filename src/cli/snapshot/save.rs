@@ -40,7 +40,7 @@ impl Save {
         }
         let client = self.agent.client(&world.env)?;
         let path = self.path(&client, given).await;
-        let path = path.map_err(|error| Failure::new(format!("Error saving snapshot: {error}")))?;
+        let path = path.map_err(Failure::context("Error saving snapshot"))?;
         let unverified = path.with_added_extension(format!("{}.unverified", std::process::id()));
         let saved = tokio::select! {
             saved = self.download(&client, &unverified, &path) => saved,
