@@ -27,7 +27,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     if !config.log_json {
         banner(&config, world);
     }
-    let dial = telemetry::init_to(level(config.log_level), format, outputs(&config)?)
+    let log_level = telemetry::init_to(level(config.log_level), format, outputs(&config)?)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
     for warning in loaded.warnings {
@@ -41,7 +41,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
                 .map(|loaded| loaded.config)
                 .map_err(|errors| in_one_line(&errors))
         }),
-        set_log_level: Box::new(move |to| dial.set(level(to))),
+        set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
     let ended = crate::agent::run(config, reload).await;
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))

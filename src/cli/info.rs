@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::connect::AgentOptions;
 use super::format::{Format, print_json};
-use super::live::{Look, watch};
+use super::live::{Frame, watch};
 use super::screen::Part;
 use super::{Failure, World, why};
 use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WhyJson};
@@ -16,7 +16,7 @@ const WHY: &str = "/v1/agent/why";
 
 /// Values that change all the time or with every write. Without a terminal, `-watch` prints a line
 /// for each change, and leaves these out.
-const RESTLESS: [&str; 7] = [
+const VOLATILE: [&str; 7] = [
     "applied_index",
     "commit_index",
     "event_queue",
@@ -28,7 +28,7 @@ const RESTLESS: [&str; 7] = [
 
 /// The most important values, in their order. They fit into a terminal of 24 rows, below two rows
 /// with the reason.
-const TELLING: [(&str, &[&str]); 2] = [
+const KEY_VALUES: [(&str, &[&str]); 2] = [
     (
         "raft",
         &[
@@ -81,19 +81,19 @@ impl Info {
         let client = self.agent.client(&world.env)?;
         let is_drawn = world.out.is_terminal();
         if self.watch {
-            let look = async || self.look(&client, is_drawn).await;
-            return watch(world, look).await.map(|()| true);
+            let frame = async || self.frame(&client, is_drawn).await;
+            return watch(world, frame).await.map(|()| true);
         }
         let (lines, is_ready) = if self.why {
             if self.format.is_json() {
                 let why: DetailedWhyJson =
-                    ask(&client, WHY).await.map_err(|error| failure(&error))?;
+                    fetch(&client, WHY).await.map_err(|error| failure(&error))?;
                 return print_json(&why, world).map(|()| why.ready);
             }
-            let why = ask_why(&client).await?;
+            let why = fetch_why(&client).await?;
             (why::lines(&why), why.ready)
         } else {
-            let stats = ask_self(&client).await?.stats;
+            let stats = fetch_self(&client).await?.stats;
             if self.format.is_json() {
                 return print_json(&stats, world).map(|()| true);
             }
@@ -106,38 +106,38 @@ impl Info {
     }
 
     /// The current state for `-watch`.
-    async fn look(&self, client: &Client, is_drawn: bool) -> Result<Look, Failure> {
+    async fn frame(&self, client: &Client, is_drawn: bool) -> Result<Frame, Failure> {
         if self.why {
-            let why = ask_why(client).await?;
-            return Ok(Look {
+            let why = fetch_why(client).await?;
+            return Ok(Frame {
                 lines: BTreeMap::from([("why".to_owned(), why::headline(&why))]),
                 parts: vec![text(why::lines(&why))],
             });
         }
-        let stats = ask_self(client).await?.stats;
+        let stats = fetch_self(client).await?.stats;
         if !is_drawn {
             let lines = states(&stats);
             let parts = Vec::new();
-            return Ok(Look { parts, lines });
+            return Ok(Frame { parts, lines });
         }
-        let headline = match ask(client, WHY).await {
+        let headline = match fetch(client, WHY).await {
             Ok(why) => vec![why::headline(&why)],
             // Consul's agents do not have this endpoint, but everything else works with them.
             Err(ClientError::Status { .. }) => Vec::new(),
             Err(error) => return Err(failure(&error)),
         };
-        let parts = vec![text(headline), telling_first(stats)];
+        let parts = vec![text(headline), key_values_first(stats)];
         let lines = BTreeMap::new();
-        Ok(Look { parts, lines })
+        Ok(Frame { parts, lines })
     }
 }
 
-async fn ask_why(client: &Client) -> Result<WhyJson, Failure> {
-    ask(client, WHY).await.map_err(|error| failure(&error))
+async fn fetch_why(client: &Client) -> Result<WhyJson, Failure> {
+    fetch(client, WHY).await.map_err(|error| failure(&error))
 }
 
-async fn ask_self(client: &Client) -> Result<SelfJson, Failure> {
-    let asked = ask(client, "/v1/agent/self").await;
+async fn fetch_self(client: &Client) -> Result<SelfJson, Failure> {
+    let asked = fetch(client, "/v1/agent/self").await;
     asked.map_err(|error| failure(&error))
 }
 
@@ -150,7 +150,7 @@ const fn text(lines: Vec<String>) -> Part {
     Part::Text { lines, indent }
 }
 
-async fn ask<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, ClientError> {
+async fn fetch<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, ClientError> {
     client.get(path, "", &[]).await?.json()
 }
 
@@ -175,33 +175,36 @@ fn lines<'a>(
 
 /// Values that do not change all the time, by name.
 fn states(stats: &Stats) -> BTreeMap<String, String> {
-    let mut resting = BTreeMap::new();
+    let mut stable = BTreeMap::new();
     for (group, values) in stats {
         let rest = values
             .iter()
-            .filter(|(name, _)| !RESTLESS.contains(&name.as_str()));
-        resting.extend(rest.map(|(name, value)| {
+            .filter(|(name, _)| !VOLATILE.contains(&name.as_str()));
+        stable.extend(rest.map(|(name, value)| {
             let about = format!("{group}.{name}");
             let line = format!("{about} = {value}");
             (about, line)
         }));
     }
-    resting
+    stable
 }
 
 /// The most important values first, so that a small terminal shows them, and then all others like
 /// [`values`].
-fn telling_first(mut stats: Stats) -> Part {
+fn key_values_first(mut stats: Stats) -> Part {
     let mut first = Vec::new();
-    for (group, names) in TELLING {
+    for (group, names) in KEY_VALUES {
         let Some(values) = stats.get_mut(group) else {
             continue;
         };
-        let told: Vec<(String, String)> = names
+        let selected: Vec<(String, String)> = names
             .iter()
             .filter_map(|name| values.remove_entry(*name))
             .collect();
-        first.extend(lines(group, told.iter().map(|(name, value)| (name, value))));
+        first.extend(lines(
+            group,
+            selected.iter().map(|(name, value)| (name, value)),
+        ));
         if values.is_empty() {
             stats.remove(group);
         }
@@ -246,7 +249,7 @@ mod tests {
                 group(&[("failed", "1"), ("members", "4")]),
             ),
         ]);
-        let Part::Values(lines) = telling_first(stats) else {
+        let Part::Values(lines) = key_values_first(stats) else {
             panic!("values are cut");
         };
         let wanted = [

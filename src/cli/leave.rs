@@ -10,7 +10,7 @@ use crate::http::{Client, ClientError, WhyJson};
 use crate::types::Reason;
 
 /// How often a leaving agent is asked for its progress.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Let the agent leave its cluster and stop
 ///
@@ -52,16 +52,16 @@ impl Leave {
         params.extend(self.force.then_some(("force", "")));
         let leaving = client.put("/v1/agent/leave", "", &params, Bytes::new());
         tokio::pin!(leaving);
-        let mut told = 0;
+        let mut printed = 0;
         loop {
             let (stages, ended) = tokio::select! {
                 ended = &mut leaving => (lines(&ended?.text()), true),
                 seen = seen_stages(client) => (seen, false),
             };
-            for stage in stages.iter().skip(told) {
+            for stage in stages.iter().skip(printed) {
                 world.out.problem(stage);
             }
-            told = told.max(stages.len());
+            printed = printed.max(stages.len());
             if ended {
                 return Ok(());
             }
@@ -72,7 +72,7 @@ impl Leave {
 /// Waits a moment, and then reads the steps of the leave so far from the endpoint that says why an
 /// agent does not serve.
 async fn seen_stages(client: &Client) -> Vec<String> {
-    tokio::time::sleep(LOOK_EVERY).await;
+    tokio::time::sleep(POLL_INTERVAL).await;
     let asked = client.get("/v1/agent/why", "", &[]).await;
     let why: Option<WhyJson> = asked.and_then(|got| got.json()).ok();
     let line = why.filter(|why| why.code == Reason::Leaving.code());

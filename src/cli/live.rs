@@ -8,19 +8,19 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::out::in_line;
+use super::out::sanitize_line;
 use super::screen::{END_LINE, Part, screen};
 use super::{Failure, World};
 
 /// How often the agent is asked again.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a request may take before the command says what it is waiting for.
-const SAY_AFTER: Duration = Duration::from_secs(1);
+const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 /// The state of the agent at one moment.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Look {
+pub(super) struct Frame {
     /// The parts that are drawn in a terminal, from top to bottom.
     pub(super) parts: Vec<Part>,
     /// Lines by subject. Without a terminal, a changed line is printed.
@@ -31,17 +31,17 @@ pub(super) struct Look {
 /// error.
 pub(super) async fn watch(
     world: &mut World,
-    mut look: impl AsyncFnMut() -> Result<Look, Failure>,
+    mut frame: impl AsyncFnMut() -> Result<Frame, Failure>,
 ) -> Result<(), Failure> {
     let watching = async {
-        let mut before = look().await?;
+        let mut before = frame().await?;
         show(world, None, &before);
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             if world.out.is_broken() {
                 return Ok(());
             }
-            let now = look().await.map_err(|failure| {
+            let now = frame().await.map_err(|failure| {
                 let text = failure.text;
                 Failure::new(format!("{text}; with that the watch ends"))
             })?;
@@ -56,12 +56,12 @@ pub(super) async fn watch(
     }
 }
 
-fn show(world: &mut World, before: Option<&Look>, now: &Look) {
+fn show(world: &mut World, before: Option<&Frame>, now: &Frame) {
     if world.out.is_terminal() {
         draw(world, &now.parts);
     } else {
         let empty = BTreeMap::new();
-        let old = before.map_or(&empty, |look| &look.lines);
+        let old = before.map_or(&empty, |frame| &frame.lines);
         for line in changes(old, &now.lines) {
             world.out.line(line);
         }
@@ -80,11 +80,11 @@ fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Ve
     let changed = new
         .iter()
         .filter(|(about, line)| old.get(*about) != Some(*line))
-        .map(|(_, line)| in_line(line));
+        .map(|(_, line)| sanitize_line(line));
     let gone = old
         .keys()
         .filter(|about| !new.contains_key(*about))
-        .map(|about| format!("{}  gone", in_line(about)));
+        .map(|about| format!("{}  gone", sanitize_line(about)));
     changed.chain(gone).collect()
 }
 
@@ -92,25 +92,25 @@ fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Ve
 /// elapsed seconds.
 pub(super) async fn wait_for<T>(world: &mut World, what: &str, work: impl Future<Output = T>) -> T {
     let begin = Instant::now();
-    let mut next = begin + SAY_AFTER;
-    let mut is_said = false;
+    let mut next = begin + PROGRESS_DELAY;
+    let mut is_shown = false;
     tokio::pin!(work);
     let done = loop {
         tokio::select! {
             done = &mut work => break done,
             () = sleep_until(next) => {
-                next += SAY_AFTER;
-                if world.out.is_watched() {
+                next += PROGRESS_DELAY;
+                if world.out.is_stderr_terminal() {
                     let passed = begin.elapsed().as_secs();
                     world.out.status(&format!("\r{what} ({passed} s){END_LINE}"));
-                } else if !is_said {
+                } else if !is_shown {
                     world.out.problem(what);
                 }
-                is_said = true;
+                is_shown = true;
             }
         }
     };
-    if is_said && world.out.is_watched() {
+    if is_shown && world.out.is_stderr_terminal() {
         world.out.status(&format!("\r{END_LINE}"));
     }
     done

@@ -6,7 +6,7 @@ use regex_lite::Regex;
 
 use super::connect::AgentOptions;
 use super::format::{Format, print_json};
-use super::live::{Look, watch};
+use super::live::{Frame, watch};
 use super::screen::Part;
 use super::table::columns;
 use super::{Failure, World};
@@ -17,7 +17,7 @@ const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];
 
 /// Columns that are left out in a narrow terminal, least important first. The first one is the same
 /// for all members, the second follows from the type, and the others are usually equal.
-const SPARE: [&str; 5] = ["Partition", "Segment", "Protocol", "DC", "Build"];
+const OPTIONAL_COLUMNS: [&str; 5] = ["Partition", "Segment", "Protocol", "DC", "Build"];
 
 /// List the members that the agent knows
 ///
@@ -63,10 +63,10 @@ impl Members {
             .map_err(Failure::context("Failed to compile status regexp"))?;
         let client = self.agent.client(&world.env)?;
         if self.watch {
-            let look = async || self.look(&client, &status).await;
-            return watch(world, look).await.map(|()| true);
+            let frame = async || self.frame(&client, &status).await;
+            return watch(world, frame).await.map(|()| true);
         }
-        let members = self.ask(&client, &status).await?;
+        let members = self.fetch(&client, &status).await?;
         if self.format.is_json() {
             return print_json(&members, world).map(|()| !members.is_empty());
         }
@@ -80,7 +80,7 @@ impl Members {
     }
 
     /// The matching members in their order.
-    async fn ask(&self, client: &Client, status: &Regex) -> Result<Vec<MemberJson>, Failure> {
+    async fn fetch(&self, client: &Client, status: &Regex) -> Result<Vec<MemberJson>, Failure> {
         let mut params = vec![("segment", self.segment.as_str())];
         params.extend(self.wan.then_some(("wan", "1")));
         params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
@@ -103,8 +103,8 @@ impl Members {
 
     /// The current members for `-watch`. Lines are identified by name and id, because a name may
     /// pass to another member.
-    async fn look(&self, client: &Client, status: &Regex) -> Result<Look, Failure> {
-        let members = self.ask(client, status).await?;
+    async fn frame(&self, client: &Client, status: &Regex) -> Result<Frame, Failure> {
+        let members = self.fetch(client, status).await?;
         let rows = self.rows(&members);
         let about = members
             .iter()
@@ -112,7 +112,7 @@ impl Members {
         let lines = rows.iter().skip(1).map(|row| row.join("  "));
         let lines = about.zip(lines).collect();
         let parts = vec![self.part(rows)];
-        Ok(Look { parts, lines })
+        Ok(Frame { parts, lines })
     }
 
     /// The rows for a terminal. With `-detailed` no column is left out, however narrow the terminal
@@ -121,7 +121,7 @@ impl Members {
         if !self.detailed {
             return Part::Columns {
                 rows,
-                spare: &SPARE,
+                optional: &OPTIONAL_COLUMNS,
             };
         }
         let widest = |column: usize| {

@@ -213,7 +213,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     let names = parse::names(&command, &words);
     let matches = match parse::parse(&mut command, words) {
         Ok(matches) => matches,
-        Err(instead) => return instead.print(world),
+        Err(exit) => return exit.print(world),
     };
     let ended = match (matches.subcommand(), Command::from_arg_matches(&matches)) {
         (Some((AGENT, matches)), _) => Box::pin(agent::run(matches, world)).await,

@@ -16,7 +16,7 @@ pub struct Out {
     is_abandoned: fn() -> bool,
     /// Whether standard output, and standard error, is a terminal.
     is_terminal: bool,
-    is_watched: bool,
+    is_stderr_terminal: bool,
 }
 
 impl Out {
@@ -28,7 +28,7 @@ impl Out {
             is_broken: false,
             is_abandoned: || false,
             is_terminal: false,
-            is_watched: false,
+            is_stderr_terminal: false,
         }
     }
 
@@ -39,7 +39,7 @@ impl Out {
         Self {
             is_abandoned: has_no_reader,
             is_terminal: io::stdout().is_terminal() && !is_dumb,
-            is_watched: io::stderr().is_terminal() && !is_dumb,
+            is_stderr_terminal: io::stderr().is_terminal() && !is_dumb,
             ..Self::new(io::stdout(), io::stderr())
         }
     }
@@ -51,8 +51,8 @@ impl Out {
 
     /// Rows and columns of the terminal; 24 and 80 if unknown.
     pub(super) fn size(&self) -> (usize, usize) {
-        let told = self.is_terminal.then(|| tcgetwinsize(io::stdout()));
-        match told {
+        let size = self.is_terminal.then(|| tcgetwinsize(io::stdout()));
+        match size {
             Some(Ok(size)) if size.ws_row > 0 && size.ws_col > 0 => {
                 (usize::from(size.ws_row), usize::from(size.ws_col))
             }
@@ -61,8 +61,8 @@ impl Out {
     }
 
     /// Whether standard error is a terminal.
-    pub(super) const fn is_watched(&self) -> bool {
-        self.is_watched
+    pub(super) const fn is_stderr_terminal(&self) -> bool {
+        self.is_stderr_terminal
     }
 
     /// Whether an output failed or the reader is gone. This matters if `-watch` writes to a pipe:
@@ -86,7 +86,7 @@ impl Out {
     /// Prints a line of the result. Control characters for terminals are removed, because parts of
     /// it may come from other agents.
     pub fn line(&mut self, line: impl AsRef<str>) {
-        self.raw_line(harmless(line.as_ref()));
+        self.raw_line(sanitize(line.as_ref()));
     }
 
     /// Prints bytes of the result unchanged, and a line end.
@@ -104,7 +104,7 @@ impl Out {
     /// Prints an error message, like [`Out::line`]. If that fails, the message is lost, because
     /// there is no other place for it.
     pub fn problem(&mut self, line: impl fmt::Display) {
-        let line = harmless(&line.to_string());
+        let line = sanitize(&line.to_string());
         drop(writeln!(self.stderr, "{line}"));
     }
 
@@ -134,7 +134,7 @@ fn has_no_reader() -> bool {
 }
 
 /// Removes control characters for terminals, except line ends and tabs.
-pub(super) fn harmless(text: &str) -> String {
+pub(super) fn sanitize(text: &str) -> String {
     let one = |c: char| match c {
         '\n' | '\t' => c,
         c if is_plain(c) => c,
@@ -143,8 +143,8 @@ pub(super) fn harmless(text: &str) -> String {
     text.chars().map(one).collect()
 }
 
-/// Like [`harmless`], and also replaces line ends.
-pub(super) fn in_line(text: &str) -> String {
+/// Like [`sanitize`], and also replaces line ends.
+pub(super) fn sanitize_line(text: &str) -> String {
     let one = |c: char| {
         if is_plain(c) {
             c
@@ -162,9 +162,9 @@ mod tests {
     #[test]
     fn nobodys_word_steers_the_terminal() {
         let word = "a\x1b[2J\tb\n\u{9b}c\u{202e}d";
-        assert_eq!(harmless(word), "a\u{fffd}[2J\tb\n\u{fffd}c\u{fffd}d");
+        assert_eq!(sanitize(word), "a\u{fffd}[2J\tb\n\u{fffd}c\u{fffd}d");
         assert_eq!(
-            in_line(word),
+            sanitize_line(word),
             "a\u{fffd}[2J\u{fffd}b\u{fffd}\u{fffd}c\u{fffd}d"
         );
     }

@@ -17,12 +17,12 @@ const AUTOCOMPLETE: [&str; 2] = ["-autocomplete-install", "--autocomplete-instal
 
 /// What to print instead of running a command.
 #[derive(Debug)]
-pub(super) struct Instead {
+pub(super) struct EarlyExit {
     text: String,
     code: u8,
 }
 
-impl Instead {
+impl EarlyExit {
     /// Prints requested help on standard output, and errors on standard error. Returns the exit
     /// code.
     pub(super) fn print(self, world: &mut World) -> u8 {
@@ -40,7 +40,7 @@ impl Instead {
 pub(super) fn parse(
     command: &mut Command,
     mut words: Vec<OsString>,
-) -> Result<ArgMatches, Instead> {
+) -> Result<ArgMatches, EarlyExit> {
     if let Some(word) = words.get_mut(1)
         && VERSION.iter().any(|name| word == name)
     {
@@ -51,13 +51,13 @@ pub(super) fn parse(
         .is_some_and(|word| AUTOCOMPLETE.iter().any(|name| word == name))
     {
         let text = "No file was changed; `quorate completion -h` shows how to set up completion.";
-        return Err(Instead {
+        return Err(EarlyExit {
             text: text.to_owned(),
             code: DONE,
         });
     }
     if let Some(text) = absent::explain(&words) {
-        return Err(Instead {
+        return Err(EarlyExit {
             text,
             code: NO_COMMAND,
         });
@@ -81,14 +81,14 @@ pub(super) fn parse(
         {
             lines.extend(agent::invalid_values(matches));
         }
-        return Err(Instead {
+        return Err(EarlyExit {
             text: lines.join("\n"),
             code: wrong,
         });
     }
     command
         .try_get_matches_from_mut(words)
-        .map_err(|error| Instead {
+        .map_err(|error| EarlyExit {
             text: error.to_string(),
             code: match error.kind() {
                 ErrorKind::DisplayHelp => DONE,

@@ -1,7 +1,7 @@
 //! Fits output into a terminal of a certain size: parts that are too wide are left out, cut or
 //! wrapped, depending on their kind. Pure.
 
-use super::out::in_line;
+use super::out::sanitize_line;
 use super::table::columns;
 
 /// Moves the cursor to the upper left corner.
@@ -34,7 +34,7 @@ pub(super) enum Part {
         /// The rows, starting with the header.
         rows: Vec<Vec<String>>,
         /// Headers of the columns that may be left out, least important first.
-        spare: &'static [&'static str],
+        optional: &'static [&'static str],
     },
 }
 
@@ -46,12 +46,12 @@ impl Part {
                 let indent = (*indent).min(width / 2);
                 lines
                     .iter()
-                    .flat_map(|line| folded(line, width, indent))
+                    .flat_map(|line| wrapped(line, width, indent))
                     .collect()
             }
             Self::Values(lines) => lines.iter().map(|line| cut(line, width)).collect(),
-            Self::Columns { rows, spare } => {
-                let lines = narrowed(rows.clone(), spare, width);
+            Self::Columns { rows, optional } => {
+                let lines = narrowed(rows.clone(), optional, width);
                 lines.iter().map(|line| cut(line, width)).collect()
             }
         }
@@ -82,14 +82,14 @@ pub(super) fn screen(parts: &[Part], foot: &str, (rows, width): (usize, usize)) 
 }
 
 /// The rows as lines, without the columns that have to be left out.
-fn narrowed(mut rows: Vec<Vec<String>>, spare: &[&str], width: usize) -> Vec<String> {
-    let mut spare = spare.iter();
+fn narrowed(mut rows: Vec<Vec<String>>, optional: &[&str], width: usize) -> Vec<String> {
+    let mut optional = optional.iter();
     loop {
         let lines = columns(&rows);
         if lines.iter().all(|line| line.chars().count() <= width) {
             return lines;
         }
-        let Some(least) = spare.next() else {
+        let Some(least) = optional.next() else {
             return lines;
         };
         let head = rows.first();
@@ -103,7 +103,7 @@ fn narrowed(mut rows: Vec<Vec<String>>, spare: &[&str], width: usize) -> Vec<Str
 
 /// The characters of a line. Each takes one column.
 fn letters(line: &str) -> Vec<char> {
-    in_line(&line.replace('\t', TAB)).chars().collect()
+    sanitize_line(&line.replace('\t', TAB)).chars().collect()
 }
 
 /// The beginning of a line, with a mark if it was cut.
@@ -117,7 +117,7 @@ fn cut(line: &str, width: usize) -> String {
 }
 
 /// The rows of a wrapped line.
-fn folded(line: &str, width: usize, indent: usize) -> Vec<String> {
+fn wrapped(line: &str, width: usize, indent: usize) -> Vec<String> {
     let letters = letters(line);
     let (first, rest) = letters.split_at(letters.len().min(width.max(1)));
     let mut rows = vec![String::from_iter(first)];
@@ -184,8 +184,8 @@ mod tests {
             ["web-1", "alive", "dc1", "all"],
         ];
         let rows = rows.map(|row| row.map(str::to_owned).to_vec()).to_vec();
-        let spare = &["Part", "DC"];
-        let table = Part::Columns { rows, spare };
+        let optional = &["Part", "DC"];
+        let table = Part::Columns { rows, optional };
         let whole = ["Node   State  DC   Part", "web-1  alive  dc1  all"];
         assert_eq!(table.rows(23), whole);
         assert_eq!(table.rows(22), ["Node   State  DC", "web-1  alive  dc1"]);

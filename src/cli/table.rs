@@ -1,10 +1,10 @@
 //! Tables in the format of Consul's commands: left-aligned columns with two spaces between them.
 
-use super::out::in_line;
+use super::out::sanitize_line;
 
 /// Formats rows as a table, one line per row. Widths are in characters.
 pub(super) fn columns(rows: &[Vec<String>]) -> Vec<String> {
-    let printed = |row: &Vec<String>| row.iter().map(|cell| in_line(cell)).collect();
+    let printed = |row: &Vec<String>| row.iter().map(|cell| sanitize_line(cell)).collect();
     let rows: Vec<Vec<String>> = rows.iter().map(printed).collect();
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns)

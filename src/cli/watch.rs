@@ -13,7 +13,7 @@ use crate::definition::{Question, Seen, Watched};
 use crate::http::Client;
 
 /// Pause after a failed request.
-const REST: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How long one blocking read waits: less than the time limit of the client.
 const WAIT: &str = "60s";
 
@@ -102,7 +102,7 @@ impl Watch {
         let client = self.agent.client(&world.env)?;
         let mut seen = Seen::default();
         loop {
-            match self.ask(&client, &question, seen.index()).await {
+            match self.fetch(&client, &question, seen.index()).await {
                 Ok((index, answer)) => {
                     let Some(news) = seen.news(&watched, index, answer) else {
                         continue;
@@ -122,8 +122,8 @@ impl Watch {
                 Err(error) => {
                     world
                         .out
-                        .problem(format!("Watch errored: {error}, retry in {REST:?}"));
-                    tokio::time::sleep(REST).await;
+                        .problem(format!("Watch errored: {error}, retry in {RETRY_DELAY:?}"));
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -146,7 +146,7 @@ impl Watch {
         }
     }
 
-    async fn ask(
+    async fn fetch(
         &self,
         client: &Client,
         question: &Question,

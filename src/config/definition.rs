@@ -56,7 +56,7 @@ fn block(entries: Vec<Entry>) -> Dict {
             Place::Vacant(free) => {
                 free.insert(found);
             }
-            Place::Occupied(mut taken) => unite(taken.get_mut(), found),
+            Place::Occupied(mut taken) => merge(taken.get_mut(), found),
         }
     }
     dict
@@ -64,7 +64,7 @@ fn block(entries: Vec<Entry>) -> Dict {
 
 /// Merges two values with the same name: lists are joined, blocks are merged, and of other values
 /// the last one wins.
-fn unite(first: &mut Value, next: Value) {
+fn merge(first: &mut Value, next: Value) {
     match (first, next) {
         (Value::Array(_, items), Value::Array(_, more)) => items.extend(more),
         (Value::Dict(_, pairs), Value::Dict(_, more)) => pairs.extend(more),

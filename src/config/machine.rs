@@ -21,7 +21,7 @@ pub(super) struct Machine {
     pub(super) interfaces: Vec<Interface>,
     /// Whether this is a placeholder for an arbitrary machine. Templates that match no interface
     /// then still produce an address.
-    pub(super) is_any: bool,
+    pub(super) is_placeholder: bool,
 }
 
 impl Machine {
@@ -36,7 +36,7 @@ impl Machine {
         Self {
             host_name: (!host_name.is_empty()).then_some(host_name),
             interfaces: found.map(|one| interface(one, default, &flags)).collect(),
-            is_any: false,
+            is_placeholder: false,
         }
     }
 
@@ -57,7 +57,7 @@ impl Machine {
         Self {
             host_name: Some("node".to_owned()),
             interfaces: addrs.map(interface).to_vec(),
-            is_any: true,
+            is_placeholder: true,
         }
     }
 
@@ -70,7 +70,7 @@ impl Machine {
             return Ok(text.to_owned());
         }
         let filled = template::fill(text, &self.interfaces)?;
-        let any = self.interfaces.first().filter(|_| self.is_any);
+        let any = self.interfaces.first().filter(|_| self.is_placeholder);
         Ok(match any {
             Some(any) if filled.trim().is_empty() => any.addr.to_string(),
             _ => filled,
@@ -78,7 +78,7 @@ impl Machine {
     }
 
     /// Why a template had no result, as a phrase that follows the value.
-    pub(super) fn lacks(&self) -> String {
+    pub(super) fn no_match_reason(&self) -> String {
         let addrs = self.interfaces.iter();
         let addrs: Vec<String> = addrs
             .map(|one| format!("{} {}", one.name, one.addr))
@@ -265,10 +265,14 @@ ens5	00000000	0102000A	0003	0	0	100	00000000	0	0	0
         let any = Machine::any();
         assert_eq!(any.fill(text), Ok("10.0.0.1".to_owned()));
         let one = Machine {
-            is_any: false,
+            is_placeholder: false,
             ..any
         };
         assert_eq!(one.fill(text), Ok(String::new()));
-        assert!(one.lacks().contains("eth0 10.0.0.1"), "{}", one.lacks());
+        assert!(
+            one.no_match_reason().contains("eth0 10.0.0.1"),
+            "{}",
+            one.no_match_reason()
+        );
     }
 }

@@ -31,7 +31,7 @@ mod telemetry;
 mod template;
 #[cfg(test)]
 pub(crate) mod tests;
-mod trust;
+mod tls;
 
 pub use crate::types::duration::parse_unsigned as parse_duration;
 pub use crate::types::parse_switch;
@@ -48,7 +48,7 @@ pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};
 pub use settings::{Group, Kind, SETTINGS, Setting};
 pub use telemetry::TelemetryConfig;
-pub use trust::{TlsBlock, TlsBlocks, TlsExtras};
+pub use tls::{TlsBlock, TlsBlocks, TlsExtras};
 
 use std::path::PathBuf;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::syntax::Spot;
+use super::syntax::Position;
 
 /// Where a value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,17 +12,17 @@ pub(super) enum Place {
     /// A flag of the command line, without its dash.
     Flag(&'static str),
     /// A position in a file, named by its path, or in the Nth `-hcl` flag, named `-hcl#N`.
-    Document(String, Spot),
+    Document(String, Position),
 }
 
 impl Place {
     /// The beginning of a document.
     pub(super) const fn start_of(name: String) -> Self {
-        Self::Document(name, Spot::START)
+        Self::Document(name, Position::START)
     }
 
     /// Another position in the same document. Flags and defaults have no positions.
-    pub(super) fn at(&self, spot: Spot) -> Self {
+    pub(super) fn at(&self, spot: Position) -> Self {
         match self {
             Self::Document(name, _) => Self::Document(name.clone(), spot),
             Self::Default | Self::Flag(_) => self.clone(),
@@ -35,7 +35,7 @@ impl fmt::Display for Place {
         match self {
             Self::Default => f.write_str("default"),
             Self::Flag(flag) => write!(f, "-{flag}"),
-            Self::Document(name, Spot { line, column }) => write!(f, "{name}:{line}:{column}"),
+            Self::Document(name, Position { line, column }) => write!(f, "{name}:{line}:{column}"),
         }
     }
 }

@@ -28,17 +28,17 @@ pub(super) async fn run(
     let mut failure = None;
     let lookups = Lookups::new(&texts, Io::real(), *limits);
     lookups
-        .run(|ended| {
-            count.add(&ended.outcome);
-            if let Outcome::Answered(answer) = &ended.outcome {
-                let found = ended.addresses();
+        .run(|finished| {
+            count.add(&finished.outcome);
+            if let Outcome::Answered(answer) = &finished.outcome {
+                let found = finished.addresses();
                 count.found = found.len();
                 world.out.line(found.join(" "));
                 if !is_quiet || !answer.is_complete() {
-                    lookups.tell_problems(&ended, world);
+                    lookups.print_problems(&finished, world);
                 }
             } else {
-                failure = Some(problems(&ended).join("\n"));
+                failure = Some(problems(&finished).join("\n"));
             }
         })
         .await;

@@ -2,16 +2,16 @@
 
 use quorate_providers::{Fate, Instance};
 
-use super::lookups::{Ended, Outcome};
+use super::lookups::{Finished, Outcome};
 
 /// One line for each decision of the provider and each instance, in the provider's order, and a
 /// summary.
-pub(super) fn lines(ended: &Ended<'_>) -> Vec<String> {
-    let steps = ended.notes.steps().into_iter();
+pub(super) fn lines(finished: &Finished<'_>) -> Vec<String> {
+    let steps = finished.notes.steps().into_iter();
     let steps = steps.map(|step| format!("step: {step}"));
-    let places = ended.notes.places().into_iter();
+    let places = finished.notes.places().into_iter();
     let steps = steps.chain(places.map(|place| format!("searched: {place}")));
-    let Outcome::Answered(answer) = &ended.outcome else {
+    let Outcome::Answered(answer) = &finished.outcome else {
         return steps.collect();
     };
     let instances = answer.seen.iter();

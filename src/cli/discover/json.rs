@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, redact};
 use serde_json::{Value, json};
 
-use super::lookups::{Ended, Lookups, Outcome};
+use super::lookups::{Finished, Lookups, Outcome};
 use super::{Count, World, explain};
 use crate::agent::chain;
 
@@ -17,15 +17,15 @@ use crate::agent::chain;
 pub(super) async fn print(lookups: Lookups<'_>, is_explained: bool, world: &mut World) -> Count {
     let mut all = Vec::new();
     lookups
-        .run(|ended| {
-            lookups.tell_problems(&ended, world);
-            all.push(ended);
+        .run(|finished| {
+            lookups.print_problems(&finished, world);
+            all.push(finished);
         })
         .await;
-    all.sort_by_key(|ended| ended.index);
+    all.sort_by_key(|finished| finished.index);
     let mut count = Count::default();
-    for ended in &all {
-        count.add(&ended.outcome);
+    for finished in &all {
+        count.add(&finished.outcome);
     }
     let contacts = contacts(&all);
     count.found = contacts.len();
@@ -37,30 +37,30 @@ pub(super) async fn print(lookups: Lookups<'_>, is_explained: bool, world: &mut 
     });
     if is_explained && let Some(object) = object.as_object_mut() {
         object.insert("instances".to_owned(), instances(&all).into());
-        let steps = all.iter().flat_map(|ended| ended.notes.steps());
+        let steps = all.iter().flat_map(|finished| finished.notes.steps());
         object.insert("steps".to_owned(), steps.collect());
     }
     world.out.line(format!("{object:#}"));
     count
 }
 
-fn answers<'a>(all: &'a [Ended<'_>]) -> impl Iterator<Item = (&'a Ended<'a>, &'a Answer)> {
-    all.iter().filter_map(|ended| match &ended.outcome {
-        Outcome::Answered(answer) => Some((ended, answer)),
+fn answers<'a>(all: &'a [Finished<'_>]) -> impl Iterator<Item = (&'a Finished<'a>, &'a Answer)> {
+    all.iter().filter_map(|finished| match &finished.outcome {
+        Outcome::Answered(answer) => Some((finished, answer)),
         Outcome::Refused(_) | Outcome::Failed(_) => None,
     })
 }
 
 /// The contacts of all answers, without duplicates.
-fn contacts(all: &[Ended<'_>]) -> Vec<Value> {
+fn contacts(all: &[Finished<'_>]) -> Vec<Value> {
     let mut printed = BTreeSet::new();
     let mut found = Vec::new();
-    for (ended, answer) in answers(all) {
+    for (finished, answer) in answers(all) {
         let origins = origins(answer);
         for contact in &answer.contacts {
             if printed.insert(contact.to_string()) {
                 let instance = origins.get(&(&contact.host, contact.port)).copied();
-                found.push(shown(contact, instance, ended.text));
+                found.push(shown(contact, instance, finished.text));
             }
         }
     }
@@ -102,15 +102,15 @@ fn shown(contact: &Contact, instance: Option<&Instance>, text: &str) -> Value {
     })
 }
 
-fn gaps(all: &[Ended<'_>]) -> Vec<Value> {
-    let of = |(ended, answer)| {
-        let (ended, answer): (&Ended<'_>, &Answer) = (ended, answer);
+fn gaps(all: &[Finished<'_>]) -> Vec<Value> {
+    let of = |(finished, answer)| {
+        let (finished, answer): (&Finished<'_>, &Answer) = (finished, answer);
         let gap = |gap: &Gap| {
             json!({
                 "part": gap.part,
                 "kind": gap.error.kind().as_str(),
                 "error": chain(&gap.error),
-                "string": redact(ended.text),
+                "string": redact(finished.text),
             })
         };
         answer.gaps.iter().map(gap).collect::<Vec<_>>()
@@ -118,13 +118,13 @@ fn gaps(all: &[Ended<'_>]) -> Vec<Value> {
     answers(all).flat_map(of).collect()
 }
 
-fn errors(all: &[Ended<'_>]) -> Vec<Value> {
-    let of = |ended: &Ended<'_>| {
-        let (kind, error, at) = match &ended.outcome {
+fn errors(all: &[Finished<'_>]) -> Vec<Value> {
+    let of = |finished: &Finished<'_>| {
+        let (kind, error, at) = match &finished.outcome {
             Outcome::Answered(_) => return None,
             Outcome::Failed(error) => (error.kind(), chain(error), None),
             Outcome::Refused(error) => {
-                let picture = quorate_providers::picture(ended.text, error);
+                let picture = quorate_providers::picture(finished.text, error);
                 let at = picture.map(|picture| picture.to_string());
                 (quorate_providers::Kind::Query, chain(error), at)
             }
@@ -133,17 +133,17 @@ fn errors(all: &[Ended<'_>]) -> Vec<Value> {
             "kind": kind.as_str(),
             "error": error,
             "where": at,
-            "string": redact(ended.text),
+            "string": redact(finished.text),
         }))
     };
     all.iter().filter_map(of).collect()
 }
 
 /// Every instance that was found, and what happened to it.
-fn instances(all: &[Ended<'_>]) -> Vec<Value> {
-    let of = |(ended, answer)| {
-        let (ended, answer): (&Ended<'_>, &Answer) = (ended, answer);
-        let seen = |(instance, fate): &(Instance, Fate)| seen(instance, fate, ended.text);
+fn instances(all: &[Finished<'_>]) -> Vec<Value> {
+    let of = |(finished, answer)| {
+        let (finished, answer): (&Finished<'_>, &Answer) = (finished, answer);
+        let seen = |(instance, fate): &(Instance, Fate)| seen(instance, fate, finished.text);
         answer.seen.iter().map(seen).collect::<Vec<_>>()
     };
     answers(all).flat_map(of).collect()

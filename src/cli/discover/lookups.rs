@@ -25,7 +25,7 @@ pub(super) enum Outcome {
 
 /// The result of a lookup, with the `provider=...` string that was looked up.
 #[derive(Debug)]
-pub(super) struct Ended<'a> {
+pub(super) struct Finished<'a> {
     /// The position of the `provider=...` string on the command line, from 0.
     pub(super) index: usize,
     /// The `provider=...` string as given.
@@ -34,7 +34,7 @@ pub(super) struct Ended<'a> {
     pub(super) notes: Notes,
 }
 
-impl Ended<'_> {
+impl Finished<'_> {
     /// The addresses, as they are printed.
     pub(super) fn addresses(&self) -> Vec<String> {
         match &self.outcome {
@@ -64,15 +64,15 @@ impl<'a> Lookups<'a> {
     }
 
     /// Starts all lookups. `tell` gets each result as soon as it is there.
-    pub(super) async fn run(&self, mut tell: impl FnMut(Ended<'a>)) {
+    pub(super) async fn run(&self, mut on_result: impl FnMut(Finished<'a>)) {
         let start = |(index, text): (usize, &'a String)| self.one(index, text);
         let mut running: FuturesUnordered<_> = self.texts.iter().enumerate().map(start).collect();
-        while let Some(ended) = running.next().await {
-            tell(ended);
+        while let Some(finished) = running.next().await {
+            on_result(finished);
         }
     }
 
-    fn one(&self, index: usize, text: &'a str) -> impl Future<Output = Ended<'a>> {
+    fn one(&self, index: usize, text: &'a str) -> impl Future<Output = Finished<'a>> {
         let notes = Notes::default();
         let (io, limits) = (self.io.clone().with_notes(&notes), &self.limits);
         async move {
@@ -83,7 +83,7 @@ impl<'a> Lookups<'a> {
                     Ok(answer) => Outcome::Answered(answer),
                 },
             };
-            Ended {
+            Finished {
                 index,
                 text,
                 outcome,
@@ -97,15 +97,15 @@ impl<'a> Lookups<'a> {
     pub(super) async fn print(&self, is_explained: bool, world: &mut World) -> Count {
         let mut printed = BTreeSet::new();
         let mut count = Count::default();
-        self.run(|ended| {
-            count.add(&ended.outcome);
+        self.run(|finished| {
+            count.add(&finished.outcome);
             if is_explained {
-                for line in explain::lines(&ended) {
-                    world.out.problem(self.named(&ended, line));
+                for line in explain::lines(&finished) {
+                    world.out.problem(self.named(&finished, line));
                 }
             }
-            self.tell_problems(&ended, world);
-            for line in ended.addresses() {
+            self.print_problems(&finished, world);
+            for line in finished.addresses() {
                 if printed.insert(line.clone()) {
                     world.out.line(line);
                 }
@@ -119,16 +119,16 @@ impl<'a> Lookups<'a> {
     }
 
     /// Prints the errors of a result.
-    pub(super) fn tell_problems(&self, ended: &Ended<'_>, world: &mut World) {
-        for problem in problems(ended) {
-            world.out.problem(self.named(ended, problem));
+    pub(super) fn print_problems(&self, finished: &Finished<'_>, world: &mut World) {
+        for problem in problems(finished) {
+            world.out.problem(self.named(finished, problem));
         }
     }
 
     /// Adds the number of the `provider=...` string to a line, if several were given.
-    fn named(&self, ended: &Ended<'_>, line: String) -> String {
+    fn named(&self, finished: &Finished<'_>, line: String) -> String {
         if self.are_several() {
-            format!("string {}: {line}", ended.index + 1)
+            format!("string {}: {line}", finished.index + 1)
         } else {
             line
         }
@@ -136,15 +136,15 @@ impl<'a> Lookups<'a> {
 }
 
 /// The errors of a result, each with its causes on separate lines.
-pub(super) fn problems(ended: &Ended<'_>) -> Vec<String> {
-    match &ended.outcome {
-        Outcome::Refused(error) => vec![refusal(ended.text, error)],
+pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
+    match &finished.outcome {
+        Outcome::Refused(error) => vec![refusal(finished.text, error)],
         Outcome::Failed(error) => vec![chain("Error resolving", error)],
         Outcome::Answered(answer) => {
             let of =
                 |gap: &quorate_providers::Gap| chain(&format!("missing: {}", gap.part), &gap.error);
             let empty = answer
-                .why_empty(&ended.notes)
+                .why_empty(&finished.notes)
                 .map(|why| format!("no address: {why}"));
             answer.gaps.iter().map(of).chain(empty).collect()
         }

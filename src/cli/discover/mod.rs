@@ -22,7 +22,7 @@ use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
 use crate::config::parse_duration;
 
 /// Why a timeout of zero is refused.
-const TIMEOUT_WORDS: &str = "must be longer than zero; write a number and a unit, such as 10s";
+const ZERO_TIMEOUT: &str = "must be longer than zero; write a number and a unit, such as 10s";
 
 /// The text after the options.
 const AFTER_HELP: &str = "\
@@ -181,7 +181,7 @@ impl Discover {
         let wrong = |why| Failure::new(format!("-timeout {:?} {why}", self.timeout));
         let deadline = parse_duration(&self.timeout).map_err(wrong)?;
         if deadline.is_zero() {
-            return Err(wrong(TIMEOUT_WORDS));
+            return Err(wrong(ZERO_TIMEOUT));
         }
         Ok(Limits {
             deadline,

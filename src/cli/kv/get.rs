@@ -66,7 +66,7 @@ impl Get {
             return self.print_keys(key, &client, world).await;
         }
         let shape = self.recurse.then_some(("recurse", ""));
-        let found: Option<Vec<LockedKvJson>> = self.ask(&client, key, shape).await?;
+        let found: Option<Vec<LockedKvJson>> = self.fetch(&client, key, shape).await?;
         if self.recurse {
             return self.print_all(&found.unwrap_or_default(), world);
         }
@@ -81,7 +81,7 @@ impl Get {
         }
     }
 
-    async fn ask<'a, T: DeserializeOwned>(
+    async fn fetch<'a, T: DeserializeOwned>(
         &'a self,
         client: &Client,
         key: &str,
@@ -103,7 +103,7 @@ impl Get {
         let separator = Some(("separator", self.separator.as_str()));
         let separator = separator.filter(|(_, text)| !text.is_empty());
         let shape = [("keys", "")].into_iter().chain(separator);
-        let keys: Option<Vec<String>> = self.ask(client, prefix, shape).await?;
+        let keys: Option<Vec<String>> = self.fetch(client, prefix, shape).await?;
         keys.unwrap_or_default()
             .iter()
             .for_each(|key| world.out.line(key));

@@ -4,14 +4,14 @@
 //! If the lock is lost, the program is stopped, because another one may have started.
 
 mod child;
-mod claim;
+mod contender;
 
 use std::time::Duration;
 
 use tokio::time::sleep;
 
 use self::child::Child;
-use self::claim::Claim;
+use self::contender::Contender;
 use super::connect::{AgentOptions, ServerOptions};
 use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
@@ -98,30 +98,37 @@ impl Lock {
             "" => format!("Consul lock for '{}' at '{prefix}'", program.join(" ")),
             name => name.to_owned(),
         };
-        let claim = Claim::open(client, self.server.clone(), prefix, limit, &name).await;
-        let claim = claim.map_err(Failure::context("Lock setup failed"))?;
-        self.say(world, "Attempting lock acquisition");
-        let code = match self.acquire(&claim, &mut interrupt).await {
-            Ok(()) => self.supervise(program, &claim, &mut interrupt, world).await,
+        let contender = Contender::open(client, self.server.clone(), prefix, limit, &name).await;
+        let contender = contender.map_err(Failure::context("Lock setup failed"))?;
+        self.log(world, "Attempting lock acquisition");
+        let code = match self.acquire(&contender, &mut interrupt).await {
+            Ok(()) => {
+                self.supervise(program, &contender, &mut interrupt, world)
+                    .await
+            }
             Err(failure) => Err(failure),
         };
-        let released = claim.release().await;
+        let released = contender.release().await;
         let code = code?;
         released.map_err(Failure::context("Lock release failed"))?;
         Ok(code)
     }
 
-    async fn acquire(&self, claim: &Claim, interrupt: &mut Interrupt) -> Result<(), Failure> {
+    async fn acquire(
+        &self,
+        contender: &Contender,
+        interrupt: &mut Interrupt,
+    ) -> Result<(), Failure> {
         // As in Consul, zero means no limit.
-        let patience = self.timeout.filter(|time| !time.is_zero());
+        let timeout = self.timeout.filter(|time| !time.is_zero());
         let acquiring = async {
             // A free lock is acquired however short the time limit is.
-            if claim.try_acquire().await? {
+            if contender.try_acquire().await? {
                 return Ok(true);
             }
             tokio::select! {
-                acquired = claim.acquire() => acquired.map(|()| true),
-                () = sleep(patience.unwrap_or(Duration::MAX)) => Ok(false),
+                acquired = contender.acquire() => acquired.map(|()| true),
+                () = sleep(timeout.unwrap_or(Duration::MAX)) => Ok(false),
             }
         };
         let acquired = tokio::select! {
@@ -141,26 +148,26 @@ impl Lock {
     async fn supervise(
         &self,
         program: &[String],
-        claim: &Claim,
+        contender: &Contender,
         interrupt: &mut Interrupt,
         world: &mut World,
     ) -> Result<u8, Failure> {
-        self.say(world, "Starting handler");
+        self.log(world, "Starting handler");
         let mut child = Child::start(program_command(program, self.shell), self.pass_stdin)
             .map_err(Failure::context("Error starting handler"))?;
         let ended = tokio::select! {
             ended = child.wait() => ended,
             () = interrupt.received() => {
-                self.say(world, "Shutdown triggered, killing child");
+                self.log(world, "Shutdown triggered, killing child");
                 child.stop().await;
                 return Ok(DONE);
             }
-            () = claim.lost(self.monitor_retry) => {
+            () = contender.lost(self.monitor_retry) => {
                 child.stop().await;
                 return Err(Failure::new("Lock lost, the program was stopped"));
             }
         };
-        self.say(world, "Child terminated, releasing lock");
+        self.log(world, "Child terminated, releasing lock");
         let how = match ended {
             Ok(status) if status.success() => return Ok(DONE),
             Ok(status) => status.to_string(),
@@ -174,7 +181,7 @@ impl Lock {
         })
     }
 
-    fn say(&self, world: &mut World, text: &str) {
+    fn log(&self, world: &mut World, text: &str) {
         if self.verbose {
             world.out.line(text);
         }

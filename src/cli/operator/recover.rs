@@ -81,7 +81,7 @@ fn describe(plan: &Plan) -> Vec<String> {
         return lines;
     }
     lines.extend(losses(plan));
-    lines.extend(deeds(plan));
+    lines.extend(actions(plan));
     lines.extend(advice());
     lines
 }
@@ -148,7 +148,7 @@ fn losses(plan: &Plan) -> Vec<String> {
     lines
 }
 
-fn deeds(plan: &Plan) -> Vec<String> {
+fn actions(plan: &Plan) -> Vec<String> {
     vec![
         String::new(),
         "What --apply will do:".to_owned(),

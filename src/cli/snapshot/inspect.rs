@@ -41,9 +41,9 @@ struct Tally(BTreeMap<String, (usize, usize)>);
 
 impl Inspect {
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
-        let packed = super::read(super::only(&self.files)?)?;
+        let compressed = super::read(super::only(&self.files)?)?;
         let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
-        let archive = Archive::unpack(packed.as_slice()).map_err(invalid)?;
+        let archive = Archive::unpack(compressed.as_slice()).map_err(invalid)?;
         let state = archive.state().map_err(invalid)?;
         let (meta, types, keys) = (archive.meta, by_type(&state), self.by_prefix(&state));
         if self.format == "json" {

@@ -47,9 +47,9 @@ pub(super) struct Restore {
 
 impl Restore {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let packed = read(only(&self.files)?)?;
+        let compressed = read(only(&self.files)?)?;
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
-        let sent = client.stream("/v1/snapshot", &params, Some(packed.into()));
+        let sent = client.stream("/v1/snapshot", &params, Some(compressed.into()));
         sent.await
             .map_err(Failure::context("Error restoring snapshot"))?;
         world.out.line("Restored snapshot");
@@ -71,9 +71,10 @@ fn only(files: &[PathBuf]) -> Result<&Path, Failure> {
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let limit = u64::try_from(ARCHIVE_BYTES_MAX + 1).unwrap_or(u64::MAX);
-    let mut packed = Vec::new();
-    let why = match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut packed)) {
-        Ok(len) if len <= ARCHIVE_BYTES_MAX => return Ok(packed),
+    let mut compressed = Vec::new();
+    let why = match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut compressed))
+    {
+        Ok(len) if len <= ARCHIVE_BYTES_MAX => return Ok(compressed),
         Ok(_) => format!("it exceeds {ARCHIVE_BYTES_MAX} bytes"),
         Err(error) => error.to_string(),
     };

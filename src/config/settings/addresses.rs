@@ -89,7 +89,7 @@ settings! {
 fn bind_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
     let machine = it.machine;
     it.parse_required(|given| match machine.fill(given)?.trim() {
-        "" if given.contains("{{") => Err(machine.lacks()),
+        "" if given.contains("{{") => Err(machine.no_match_reason()),
         "" => Err("cannot be empty".to_owned()),
         text if text.starts_with("unix:") => Err("cannot be a unix socket".to_owned()),
         text if text.contains(char::is_whitespace) => {
@@ -254,8 +254,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
 
 /// Whether two listeners would conflict. Port 0 never does.
 fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
-    let is_any = a.ip().is_unspecified() || b.ip().is_unspecified();
-    a.port() != 0 && a.port() == b.port() && (is_any || a.ip() == b.ip())
+    let is_wildcard = a.ip().is_unspecified() || b.ip().is_unspecified();
+    a.port() != 0 && a.port() == b.port() && (is_wildcard || a.ip() == b.ip())
 }
 
 /// Parses the addresses of the API: IP addresses and unix sockets, separated by white space.

@@ -37,7 +37,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("retry_interval_wan", Duration, Idle(NO_WAN)).flag("retry-interval-wan"),
     row("retry_max_wan", Integer, Idle(NO_WAN)).flag("retry-max-wan"),
     row("reconnect_timeout_wan", Duration, Idle(NO_WAN)),
-    row("primary_datacenter", Text, Missing(NO_WAN)).holds(&["=datacenter"]).was(&["acl_datacenter"]),
+    row("primary_datacenter", Text, Missing(NO_WAN)).harmless(&["=datacenter"]).was(&["acl_datacenter"]),
     any("gossip_wan", Idle(NO_WAN)),
     // Identity.
     row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),
@@ -47,13 +47,13 @@ pub(super) const ROWS: &[Setting] = &[
     any("segments", Refused("is not supported: network segments belong to Consul Enterprise; remove it")),
     row("read_replica", Switch, Missing("this server votes like the others; read replicas belong to Consul Enterprise"))
         .flag("read-replica")
-        .holds(&["false"]),
+        .harmless(&["false"]),
     row("non_voting_server", Switch, Missing("this server votes like the others; read replicas belong to Consul Enterprise"))
         .flag("non-voting-server")
-        .holds(&["false"]),
+        .harmless(&["false"]),
     row("license_path", Text, Idle(ENTERPRISE)),
     any("reporting", Idle(ENTERPRISE)),
-    row("audit.enabled", Switch, Missing("there is no audit log; it belongs to Consul Enterprise")).holds(&["false"]),
+    row("audit.enabled", Switch, Missing("there is no audit log; it belongs to Consul Enterprise")).harmless(&["false"]),
     any("audit.sink", Idle(ENTERPRISE)),
     row("audit.rpc_enabled", Switch, Idle(ENTERPRISE)),
     // Gossip and requests between agents.
@@ -62,17 +62,17 @@ pub(super) const ROWS: &[Setting] = &[
     row("protocol", Integer, Idle("agents negotiate the version")).flag("protocol"),
     row("limits.rpc_handshake_timeout", Duration, Idle(OWN_RATES)),
     row("limits.rpc_client_timeout", Duration, Idle(OWN_RATES)),
-    row("limits.rpc_rate", Text, Missing(OWN_RATES)).holds(&["-1"]),
+    row("limits.rpc_rate", Text, Missing(OWN_RATES)).harmless(&["-1"]),
     row("limits.rpc_max_burst", Integer, Idle(OWN_RATES)),
     row("limits.rpc_max_conns_per_client", Integer, Idle(OWN_RATES)),
-    row("limits.request_limits.mode", Text, Missing("servers do not limit the rate of requests")).holds(&["disabled"]),
+    row("limits.request_limits.mode", Text, Missing("servers do not limit the rate of requests")).harmless(&["disabled"]),
     row("limits.request_limits.read_rate", Text, Idle("see limits.request_limits.mode")),
     row("limits.request_limits.write_rate", Text, Idle("see limits.request_limits.mode")),
     row("rpc.enable_streaming", Switch, Idle("blocking queries work without it")),
     row("use_streaming_backend", Switch, Idle("blocking queries work without it")),
     any("cache", Idle("the cache for ?cached has fixed limits")),
     // Raft.
-    row("raft_protocol", Integer, Refused("is not supported; write 3, or remove it")).flag("raft-protocol").holds(&["3"]),
+    row("raft_protocol", Integer, Refused("is not supported; write 3, or remove it")).flag("raft-protocol").harmless(&["3"]),
     row("raft_snapshot_interval", Duration, Idle("snapshots depend on raft_snapshot_threshold, not on time")),
     row("raft_prevote_disabled", Switch, Idle("pre-vote is always on")),
     any("raft_logstore", Idle(OWN_LOG)),
@@ -96,14 +96,14 @@ pub(super) const ROWS: &[Setting] = &[
     // Services, checks and others.
     row("disable_update_check", Switch, Idle("no agent asks for newer versions")),
     row("disable_anonymous_signature", Switch, Idle("no agent asks for newer versions")),
-    row("disable_remote_exec", Switch, Missing("there is no `exec`")).holds(&["true"]),
+    row("disable_remote_exec", Switch, Missing("there is no `exec`")).harmless(&["true"]),
     any("snapshot_agent", Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
     any("cloud", Missing(NO_CLOUD)).secret(),
     row("log_sublevels", Map, Missing("log_level applies to all parts")),
     // Metrics.
     row("telemetry.disable_per_tenancy_usage_metrics", Switch, Idle(METRICS_AS_THEY_ARE)),
-    row("telemetry.enable_host_metrics", Switch, Missing("there are no metrics of the machine")).holds(&["false"]),
+    row("telemetry.enable_host_metrics", Switch, Missing("there are no metrics of the machine")).harmless(&["false"]),
     row("telemetry.prometheus_retention_time", Duration, Idle(METRICS_AS_THEY_ARE)),
     row("telemetry.retry_failed_connection", Switch, Idle(NO_SENDING)),
     row("telemetry.statsite_address", Text, Missing(NO_SENDING)),

@@ -15,7 +15,7 @@ const NO_AUTO_ENCRYPT: &str = "servers issue no certificates: if they verify cli
 
 /// This group's rows in the table of settings.
 pub(super) const ROWS: &[Setting] = &[
-    row("acl.enabled", Switch, Missing(NO_ACLS)).holds(&["false"]),
+    row("acl.enabled", Switch, Missing(NO_ACLS)).harmless(&["false"]),
     row(
         "acl.default_policy",
         Text,
@@ -24,7 +24,7 @@ pub(super) const ROWS: &[Setting] = &[
              permissions; write \"allow\", and restrict access to the API by other means",
         ),
     )
-    .holds(&["allow"])
+    .harmless(&["allow"])
     .under("acl.enabled")
     .was(&["acl_default_policy"]),
     row("acl.down_policy", Text, Idle(NO_ACLS)).was(&["acl_down_policy"]),
@@ -61,8 +61,8 @@ pub(super) const ROWS: &[Setting] = &[
         .secret()
         .was(&["acl_replication_token"]),
     row("acl_enforce_version_8", Switch, Idle(NO_ACLS)),
-    row("auto_encrypt.allow_tls", Switch, Missing(NO_AUTO_ENCRYPT)).holds(&["false"]),
-    row("auto_encrypt.tls", Switch, Missing(NO_AUTO_ENCRYPT)).holds(&["false"]),
+    row("auto_encrypt.allow_tls", Switch, Missing(NO_AUTO_ENCRYPT)).harmless(&["false"]),
+    row("auto_encrypt.tls", Switch, Missing(NO_AUTO_ENCRYPT)).harmless(&["false"]),
     row("auto_encrypt.dns_san", List, Idle(NO_AUTO_ENCRYPT)),
     row("auto_encrypt.ip_san", List, Idle(NO_AUTO_ENCRYPT)),
     row(
@@ -73,7 +73,7 @@ pub(super) const ROWS: &[Setting] = &[
              and certificates; write encrypt, tls and retry_join here",
         ),
     )
-    .holds(&["false"]),
+    .harmless(&["false"]),
     any("auto_config.authorization", Missing(NO_AUTO_CONFIG)),
     row("auto_config.dns_sans", List, Idle(NO_AUTO_CONFIG)),
     row("auto_config.intro_token", Text, Idle(NO_AUTO_CONFIG)).secret(),
@@ -107,8 +107,8 @@ pub(super) const ROWS: &[Setting] = &[
     row("addresses.grpc_tls", Text, Idle(NO_GRPC)),
     row("ports.grpc", Integer, Missing(NO_GRPC))
         .flag("grpc-port")
-        .holds(&["-1", "0"]),
+        .harmless(&["-1", "0"]),
     row("ports.grpc_tls", Integer, Missing(NO_GRPC))
         .flag("grpc-tls-port")
-        .holds(&["-1", "0"]),
+        .harmless(&["-1", "0"]),
 ];

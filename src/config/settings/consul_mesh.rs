@@ -10,7 +10,7 @@ const NO_MESH: &str = "there is no service mesh";
 pub(super) const ROWS: &[Setting] = &[
     row("connect.enabled", Switch, Idle(NO_MESH)),
     row("connect.ca_provider", Text, Missing(NO_MESH))
-        .holds(&["consul"])
+        .harmless(&["consul"])
         .under("connect.enabled"),
     any("connect.ca_config", Idle(NO_MESH)).secret(),
     row(
@@ -23,7 +23,7 @@ pub(super) const ROWS: &[Setting] = &[
         Switch,
         Missing(NO_MESH),
     )
-    .holds(&["false"]),
+    .harmless(&["false"]),
     row(
         "connect.test_ca_leaf_root_change_spread",
         Duration,

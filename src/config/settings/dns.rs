@@ -112,7 +112,7 @@ fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
 /// Resolves `host` or `host:port`, preferring IPv4 as Consul does. A failure is only a warning:
 /// this agent may be the machine's name server, and then has to start without one.
 fn resolve_recursor(it: &mut Reader<'_>, text: &str) -> Option<SocketAddr> {
-    if it.machine.is_any {
+    if it.machine.is_placeholder {
         return None;
     }
     let found = if text.contains(':') {

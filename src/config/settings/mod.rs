@@ -44,13 +44,13 @@ macro_rules! settings {
 }
 
 mod addresses;
+mod bootstrap;
 mod consensus;
 mod consul;
 mod consul_access;
 mod consul_mesh;
 mod dns;
 mod field;
-mod founding;
 mod http;
 mod identity;
 mod joining;
@@ -60,7 +60,7 @@ mod reader;
 mod services;
 mod setting;
 mod telemetry;
-mod trust;
+mod tls;
 mod unsupported;
 
 pub(crate) use setting::Verdict;
@@ -78,9 +78,9 @@ type Part = (&'static [Setting], Group, Option<&'static str>);
 /// The parts of the table, in the order of `--help`.
 const PARTS: &[Part] = &[
     (identity::ROWS, Group::Identity, None),
-    (founding::ROWS, Group::Founding, None),
+    (bootstrap::ROWS, Group::Founding, None),
     (joining::ROWS, Group::Joining, None),
-    (trust::ROWS, Group::Trust, None),
+    (tls::ROWS, Group::Trust, None),
     (addresses::ROWS, Group::Addresses, None),
     (http::ROWS, Group::Addresses, Some("HTTP API and web page")),
     (dns::ROWS, Group::Addresses, Some("DNS")),
@@ -157,12 +157,12 @@ pub(super) fn read(
     };
     reader.config.dev = dev;
     unsupported::check(&mut reader);
-    founding::check(&mut reader);
+    bootstrap::check(&mut reader);
     for setting in SETTINGS {
         reader.setting = setting;
         (setting.store)(&mut reader);
     }
-    trust::check(&mut reader);
+    tls::check(&mut reader);
     addresses::check(&mut reader);
     Some(reader.config)
 }

@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
         let (value, text) = (self.value()?, self.text()?);
         let filled = self.accept(value, self.machine.fill(text))?;
         if filled.trim().is_empty() {
-            let (key, why) = (self.setting.key, self.machine.lacks());
+            let (key, why) = (self.setting.key, self.machine.no_match_reason());
             self.report
                 .warn(format!("{key} = {text:?} is ignored: it {why}"));
             return None;

@@ -99,7 +99,7 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
             }
             Ok((checks, _)) if !runs_scripts && checks.iter().any(|one| one.probe.is_script()) => {
                 // If a file is validated alone, another file may enable scripts.
-                if it.machine.is_any {
+                if it.machine.is_placeholder {
                     it.report.warn(format!("{subject} {NO_SCRIPTS}"));
                 } else {
                     it.refuse(block, NO_SCRIPTS);

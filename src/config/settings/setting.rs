@@ -119,9 +119,9 @@ pub struct Setting {
     pub(crate) former: &'static [&'static str],
     /// Values that cause no warning or error, because they describe what this program does anyway.
     /// `=key` stands for the value of another setting.
-    pub(crate) holds: &'static [&'static str],
+    pub(crate) harmless: &'static [&'static str],
     /// The name of a boolean setting that, when false, disables this setting.
-    pub(crate) master: Option<&'static str>,
+    pub(crate) enabled_by: Option<&'static str>,
     /// The default with `-dev`, if it differs.
     pub(crate) dev: Option<&'static str>,
     /// Whether zero means the default, as in Consul. Generated files often contain such zeros.
@@ -151,8 +151,8 @@ pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Sett
         heading: "",
         verdict,
         former: &[],
-        holds: &[],
-        master: None,
+        harmless: &[],
+        enabled_by: None,
         dev: None,
         zero_is_default: false,
         is_nested: false,
@@ -226,13 +226,13 @@ impl Setting {
         self
     }
 
-    pub(super) const fn holds(mut self, holds: &'static [&'static str]) -> Self {
-        self.holds = holds;
+    pub(super) const fn harmless(mut self, harmless: &'static [&'static str]) -> Self {
+        self.harmless = harmless;
         self
     }
 
-    pub(super) const fn under(mut self, master: &'static str) -> Self {
-        self.master = Some(master);
+    pub(super) const fn under(mut self, enabled_by: &'static str) -> Self {
+        self.enabled_by = Some(enabled_by);
         self
     }
 

@@ -2,24 +2,24 @@
 
 use std::str::Chars;
 
-use super::{Spot, SyntaxError};
+use super::{Position, SyntaxError};
 
 /// A position in a text.
 pub(super) struct Cursor<'a> {
     rest: Chars<'a>,
-    spot: Spot,
+    spot: Position,
 }
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self {
             rest: text.chars(),
-            spot: Spot::START,
+            spot: Position::START,
         }
     }
 
     /// The position of the next character.
-    pub(super) const fn spot(&self) -> Spot {
+    pub(super) const fn spot(&self) -> Position {
         self.spot
     }
 
@@ -86,7 +86,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// An error at a position.
-pub(super) fn fail_at<T>(spot: Spot, why: impl Into<String>) -> Result<T, SyntaxError> {
+pub(super) fn fail_at<T>(spot: Position, why: impl Into<String>) -> Result<T, SyntaxError> {
     let why = why.into();
     Err(SyntaxError { spot, why })
 }

@@ -6,7 +6,7 @@
 //! quotes may contain dots, which stand for nested blocks.
 
 use super::cursor::{Cursor, fail_at};
-use super::{Entry, Spot, SyntaxError, Tree, check_depth, number, quoted};
+use super::{Entry, Position, SyntaxError, Tree, check_depth, number, quoted};
 
 /// Parses a text.
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
@@ -15,7 +15,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
 }
 
 /// A key with its position.
-type Key = (String, Spot);
+type Key = (String, Position);
 
 struct Parser<'a> {
     cursor: Cursor<'a>,
@@ -24,7 +24,11 @@ struct Parser<'a> {
 impl Parser<'_> {
     /// Parses entries until the closing brace of the block that begins at `opened`, or until the
     /// end.
-    fn entries(&mut self, depth: usize, opened: Option<Spot>) -> Result<Vec<Entry>, SyntaxError> {
+    fn entries(
+        &mut self,
+        depth: usize,
+        opened: Option<Position>,
+    ) -> Result<Vec<Entry>, SyntaxError> {
         check_depth(depth, self.cursor.spot())?;
         let mut entries = Vec::new();
         loop {
@@ -163,7 +167,7 @@ impl Parser<'_> {
 }
 
 /// Nests a value under its keys. The position is that of the value.
-fn nest(keys: Vec<Key>, value: Tree, spot: Spot) -> Result<Entry, SyntaxError> {
+fn nest(keys: Vec<Key>, value: Tree, spot: Position) -> Result<Entry, SyntaxError> {
     let mut keys = keys.into_iter();
     let Some((key, spot)) = keys.next() else {
         return fail_at(spot, "a key is missing");

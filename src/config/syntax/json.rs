@@ -5,7 +5,7 @@
 //! of both parsers.
 
 use super::cursor::{Cursor, fail_at};
-use super::{Entry, Format, Spot, SyntaxError, Tree, check_depth, number, quoted};
+use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quoted};
 
 /// Parses a text. As in Consul, JSON in an HCL file may have trailing commas.
 pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
@@ -31,7 +31,7 @@ fn skip_blank(cursor: &mut Cursor<'_>) {
 fn object(
     cursor: &mut Cursor<'_>,
     depth: usize,
-    opened: Spot,
+    opened: Position,
     format: Format,
 ) -> Result<Vec<Entry>, SyntaxError> {
     check_depth(depth, opened)?;
@@ -63,7 +63,7 @@ fn object(
 fn list(
     cursor: &mut Cursor<'_>,
     depth: usize,
-    opened: Spot,
+    opened: Position,
     format: Format,
 ) -> Result<Tree, SyntaxError> {
     check_depth(depth, opened)?;
@@ -86,7 +86,7 @@ fn list(
 fn is_last(
     cursor: &mut Cursor<'_>,
     closing: &str,
-    opened: Spot,
+    opened: Position,
     format: Format,
 ) -> Result<bool, SyntaxError> {
     skip_blank(cursor);

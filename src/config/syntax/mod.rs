@@ -20,14 +20,14 @@ const DEPTH_MAX: usize = 32;
 
 /// A position in a text. Lines and columns count from 1, columns in characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Spot {
+pub(super) struct Position {
     /// Line.
     pub line: usize,
     /// Column.
     pub column: usize,
 }
 
-impl Spot {
+impl Position {
     /// The first character.
     pub(super) const START: Self = Self { line: 1, column: 1 };
 }
@@ -36,7 +36,7 @@ impl Spot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SyntaxError {
     /// The position.
-    pub spot: Spot,
+    pub spot: Position,
     /// What is wrong. It quotes at most one character of the text, because the text may be a
     /// secret.
     pub why: String,
@@ -49,7 +49,7 @@ pub(super) struct Entry {
     /// The key as written, without quotes.
     pub key: String,
     /// The position of the key.
-    pub spot: Spot,
+    pub spot: Position,
     /// Its value.
     pub value: Tree,
 }
@@ -69,7 +69,7 @@ pub(super) enum Tree {
     /// A text, with its escapes decoded.
     Text(String),
     /// Values in order, each with its position.
-    List(Vec<(Spot, Self)>),
+    List(Vec<(Position, Self)>),
     /// Keys in order. A key may occur more than once.
     Block(Vec<Entry>),
 }
@@ -118,7 +118,7 @@ impl Format {
     }
 
     /// The usual causes of a syntax error in a text that was copied from a web page or a document.
-    fn cause(self, text: &str, spot: Spot) -> Option<&'static str> {
+    fn cause(self, text: &str, spot: Position) -> Option<&'static str> {
         let (_, line) = (1..).zip(text.lines()).find(|(at, _)| spot.line.eq(at))?;
         let rest = (1..)
             .zip(line.chars())
@@ -146,7 +146,7 @@ pub(super) fn parse_integer(text: &str) -> Option<i64> {
 }
 
 /// Refuses nesting deeper than [`DEPTH_MAX`].
-fn check_depth(depth: usize, spot: Spot) -> Result<(), SyntaxError> {
+fn check_depth(depth: usize, spot: Position) -> Result<(), SyntaxError> {
     if depth <= DEPTH_MAX {
         return Ok(());
     }

@@ -1,7 +1,7 @@
 //! Quoted texts of HCL 1 and JSON, and HCL's heredocs.
 
 use super::cursor::{Cursor, fail_at};
-use super::{Spot, SyntaxError};
+use super::{Position, SyntaxError};
 
 const NOT_CLOSED: &str = "the text that begins here has no closing quote on its line";
 
@@ -31,7 +31,7 @@ pub(super) fn parse_hcl(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> 
 /// Copies `{...}` with all braces in it.
 fn copy_interpolation(
     cursor: &mut Cursor<'_>,
-    opened: Spot,
+    opened: Position,
     text: &mut String,
 ) -> Result<(), SyntaxError> {
     let mut depth = 0_usize;
@@ -51,7 +51,7 @@ fn copy_interpolation(
     }
 }
 
-fn hcl_escape(cursor: &mut Cursor<'_>, spot: Spot) -> Result<char, SyntaxError> {
+fn hcl_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
     let found = match cursor.peek() {
         Some('a') => '\u{7}',
         Some('v') => '\u{b}',
@@ -66,7 +66,7 @@ fn hcl_escape(cursor: &mut Cursor<'_>, spot: Spot) -> Result<char, SyntaxError> 
 }
 
 /// The escapes that HCL 1 and JSON have in common.
-fn shared_escape(cursor: &mut Cursor<'_>, spot: Spot) -> Result<char, SyntaxError> {
+fn shared_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
     let found = match cursor.peek() {
         Some('"') => '"',
         Some('\\') => '\\',
@@ -87,7 +87,7 @@ fn shared_escape(cursor: &mut Cursor<'_>, spot: Spot) -> Result<char, SyntaxErro
     Ok(found)
 }
 
-fn hex_escape(cursor: &mut Cursor<'_>, spot: Spot, len: usize) -> Result<char, SyntaxError> {
+fn hex_escape(cursor: &mut Cursor<'_>, spot: Position, len: usize) -> Result<char, SyntaxError> {
     cursor.next();
     let code = take_code(cursor, len, 16);
     match code.and_then(char::from_u32) {
@@ -96,7 +96,7 @@ fn hex_escape(cursor: &mut Cursor<'_>, spot: Spot, len: usize) -> Result<char, S
     }
 }
 
-fn octal_escape(cursor: &mut Cursor<'_>, spot: Spot) -> Result<char, SyntaxError> {
+fn octal_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
     match take_code(cursor, 3, 8).and_then(char::from_u32) {
         Some(found) => Ok(found),
         None => fail_at(spot, "an octal escape has three digits"),
@@ -131,7 +131,7 @@ pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError>
 }
 
 /// Parses an escape of JSON. Characters outside the basic plane take two `\u` escapes.
-fn json_escape(cursor: &mut Cursor<'_>, spot: Spot) -> Result<char, SyntaxError> {
+fn json_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
     const NO_PAIR: &str = "the escape is half of a surrogate pair";
     if cursor.eat("/") {
         return Ok('/');

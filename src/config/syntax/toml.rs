@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use toml::Spanned;
 
-use super::{Entry, Spot, SyntaxError, Tree};
+use super::{Entry, Position, SyntaxError, Tree};
 
 /// Parses a text.
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
@@ -38,7 +38,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn spot(&self, offset: usize) -> Spot {
+    fn spot(&self, offset: usize) -> Position {
         let before = self.starts.partition_point(|start| *start <= offset);
         let last = before.checked_sub(1).and_then(|at| self.starts.get(at));
         let start = last.copied().unwrap_or_default();
@@ -47,7 +47,7 @@ impl<'a> Lines<'a> {
             Some(line) if !self.is_ascii => line.chars().count(),
             _ => bytes,
         };
-        Spot {
+        Position {
             line: before + 1,
             column: chars + 1,
         }

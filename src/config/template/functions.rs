@@ -52,10 +52,10 @@ pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Valu
         ("GetDefaultInterfaces", []) => {
             Interfaces(all.iter().filter(|one| one.is_default).cloned().collect())
         }
-        ("GetPrivateInterfaces", []) => Interfaces(reached(all, true)?),
-        ("GetPublicInterfaces", []) => Interfaces(reached(all, false)?),
-        ("GetPrivateIP", []) => Text(first(&reached(all, true)?)),
-        ("GetPublicIP", []) => Text(first(&reached(all, false)?)),
+        ("GetPrivateInterfaces", []) => Interfaces(reachable(all, true)?),
+        ("GetPublicInterfaces", []) => Interfaces(reachable(all, false)?),
+        ("GetPrivateIP", []) => Text(first(&reachable(all, true)?)),
+        ("GetPublicIP", []) => Text(first(&reachable(all, false)?)),
         ("GetPrivateIPs", []) => {
             let private = select("rfc", "6890", sort("type,size", all.to_vec())?, true)?;
             Text(join(&forwarded(private), "address", " ")?)
@@ -127,7 +127,7 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
 }
 
 /// Addresses that other machines may reach, starting with that of the default route.
-fn reached(all: &[Interface], is_private: bool) -> Result<Vec<Interface>, String> {
+fn reachable(all: &[Interface], is_private: bool) -> Result<Vec<Interface>, String> {
     let up = select("flags", "forwardable", all.to_vec(), true)?;
     let up = select("flags", "up", up, true)?;
     select("rfc", "6890", sort("default,type,size", up)?, is_private)

@@ -133,7 +133,7 @@ fn every_key_and_flag_of_consul_is_known() {
 fn each_setting_without_effect_gets_its_verdict() {
     for setting in settings::all().filter(|setting| !setting.is_used()) {
         let value = match setting.kind {
-            Kind::Switch if setting.holds.contains(&"true") => "false",
+            Kind::Switch if setting.harmless.contains(&"true") => "false",
             Kind::Switch => "true",
             Kind::Integer => "7",
             Kind::Text | Kind::Duration | Kind::List => "\"7s\"",

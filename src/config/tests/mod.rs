@@ -49,7 +49,7 @@ fn machine_with(addrs: &[&str]) -> Machine {
     Machine {
         host_name: Some("host-1".to_owned()),
         interfaces: addrs.iter().enumerate().map(interface).collect(),
-        is_any: false,
+        is_placeholder: false,
     }
 }
 

@@ -65,8 +65,8 @@ fn rows(title: &str, tests: &str, reason: fn(&Setting) -> Option<&'static str>) 
         if let Some(flag) = setting.flag {
             write!(name, " or `-{flag}`").unwrap();
         }
-        if !setting.holds.is_empty() {
-            let held: Vec<String> = setting.holds.iter().map(|word| held(word)).collect();
+        if !setting.harmless.is_empty() {
+            let held: Vec<String> = setting.harmless.iter().map(|word| held(word)).collect();
             write!(name, " (but {})", held.join(", ")).unwrap();
         }
         match rows.iter_mut().find(|row| row.0 == why) {

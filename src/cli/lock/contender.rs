@@ -31,7 +31,7 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// Why a lock cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ClaimError {
+pub(super) enum LockError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error("{0} is in use as another kind of key; give the same -n everywhere, or another prefix")]
@@ -52,7 +52,7 @@ struct Semaphore {
 
 /// The state of a lock or semaphore.
 #[derive(Debug, Default)]
-struct Seen {
+struct LockState {
     /// The index for a read that waits for the next change.
     index: u64,
     /// The modify index of `.lock`; 0 if it does not exist.
@@ -63,7 +63,7 @@ struct Seen {
 
 /// A session, and the lock or semaphore that it wants or holds.
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct Contender {
     client: Client,
     server: ServerOptions,
     /// The key prefix: empty, or ending with a slash.
@@ -72,7 +72,7 @@ pub(super) struct Claim {
     session: String,
 }
 
-impl Claim {
+impl Contender {
     /// Creates the session. A limit above 1 means a semaphore.
     pub(super) async fn open(
         client: Client,
@@ -100,11 +100,11 @@ impl Claim {
     }
 
     /// Acquires the lock if that is possible without waiting.
-    pub(super) async fn try_acquire(&self) -> Result<bool, ClaimError> {
+    pub(super) async fn try_acquire(&self) -> Result<bool, LockError> {
         let acquire = ("acquire", self.session.as_str());
         loop {
-            let mut seen = self.read(0).await?;
-            if seen.holders.len() >= self.limit {
+            let mut state = self.read(0).await?;
+            if state.holders.len() >= self.limit {
                 return Ok(false);
             }
             if !self.is_semaphore() {
@@ -112,33 +112,33 @@ impl Claim {
             }
             let own = format!("{}{}", self.prefix, self.session);
             if !self.write(&own, acquire, Bytes::new()).await? {
-                return Err(ClaimError::SessionEnded);
+                return Err(LockError::SessionEnded);
             }
-            seen.holders.push(self.session.clone());
-            if self.write_holders(seen).await? {
+            state.holders.push(self.session.clone());
+            if self.write_holders(state).await? {
                 return Ok(true);
             }
         }
     }
 
     /// Waits until this session holds the lock, and renews the session meanwhile.
-    pub(super) async fn acquire(&self) -> Result<(), ClaimError> {
+    pub(super) async fn acquire(&self) -> Result<(), LockError> {
         let acquiring = async {
-            let mut seen = self.read(0).await?;
+            let mut state = self.read(0).await?;
             loop {
-                if seen.holders.len() >= self.limit {
-                    seen = self.read(seen.index).await?;
+                if state.holders.len() >= self.limit {
+                    state = self.read(state.index).await?;
                 } else if self.try_acquire().await? {
                     return Ok(());
-                } else if let Ok(changed) = timeout(RETRY, self.read(seen.index)).await {
+                } else if let Ok(changed) = timeout(RETRY, self.read(state.index)).await {
                     // The wait has a time limit because the end of a lock delay changes no key.
-                    seen = changed?;
+                    state = changed?;
                 }
             }
         };
         tokio::select! {
             acquired = acquiring => acquired,
-            () = self.keep_alive() => Err(ClaimError::SessionEnded),
+            () = self.keep_alive() => Err(LockError::SessionEnded),
         }
     }
 
@@ -148,10 +148,10 @@ impl Claim {
             let (mut index, mut failures) = (0, 0);
             loop {
                 match self.read(index).await {
-                    Ok(seen) if seen.holders.contains(&self.session) => {
-                        (index, failures) = (seen.index, 0);
+                    Ok(state) if state.holders.contains(&self.session) => {
+                        (index, failures) = (state.index, 0);
                     }
-                    Err(ClaimError::Client(_)) if failures < retries => {
+                    Err(LockError::Client(_)) if failures < retries => {
                         (index, failures) = (0, failures + 1);
                         sleep(RETRY).await;
                     }
@@ -166,7 +166,7 @@ impl Claim {
     }
 
     /// Releases the lock, ends the session, and deletes the key if no other session holds it.
-    pub(super) async fn release(self) -> Result<(), ClaimError> {
+    pub(super) async fn release(self) -> Result<(), LockError> {
         if !self.is_semaphore() {
             // Ending the session alone would start the lock delay.
             self.write(&self.key(), ("release", &self.session), Bytes::new())
@@ -174,11 +174,11 @@ impl Claim {
         }
         self.on_session("/v1/session/destroy/").await?;
         // The rest only tidies up: a holder without a session does not count.
-        if let Ok(seen) = self.read(0).await
-            && seen.holders.is_empty()
-            && seen.version > 0
+        if let Ok(state) = self.read(0).await
+            && state.holders.is_empty()
+            && state.version > 0
         {
-            let version = seen.version.to_string();
+            let version = state.version.to_string();
             let mut params = self.server.params();
             params.push(("cas", &version));
             drop(self.client.delete(KV, &self.key(), &params).await);
@@ -211,7 +211,7 @@ impl Claim {
     }
 
     /// Reads the state. With an index above 0, it first waits for a change, but not for ever.
-    async fn read(&self, index: u64) -> Result<Seen, ClaimError> {
+    async fn read(&self, index: u64) -> Result<LockState, LockError> {
         let (key, after) = (self.key(), index.to_string());
         let mut params = self.server.params();
         params.extend([("consistent", ""), ("wait", WAIT)]);
@@ -228,39 +228,40 @@ impl Claim {
         } else {
             got.json()?
         };
-        let mut seen = Seen {
+        let mut state = LockState {
             index: got.index(),
-            ..Seen::default()
+            ..LockState::default()
         };
         let Some(lock) = entries.iter().find(|entry| entry.kv.key == key) else {
-            return Ok(seen);
+            return Ok(state);
         };
         if lock.kv.flags != self.flags() {
-            return Err(ClaimError::OtherKind(key));
+            return Err(LockError::OtherKind(key));
         }
-        seen.version = lock.kv.modify_index;
+        state.version = lock.kv.modify_index;
         let mut alive = entries.iter().filter_map(|entry| entry.session.as_ref());
         if !self.is_semaphore() {
-            seen.holders.extend(alive.next().cloned());
-            return Ok(seen);
+            state.holders.extend(alive.next().cloned());
+            return Ok(state);
         }
         let value = STANDARD
             .decode(lock.kv.value.as_deref().unwrap_or_default())
             .ok();
         let listed = value.and_then(|value| serde_json::from_slice::<Semaphore>(&value).ok());
-        let listed = listed.ok_or(ClaimError::OtherKind(key))?;
+        let listed = listed.ok_or(LockError::OtherKind(key))?;
         if listed.limit != self.limit {
-            return Err(ClaimError::OtherLimit(listed.limit));
+            return Err(LockError::OtherLimit(listed.limit));
         }
         let is_alive = |holder: &String| alive.clone().any(|session| session == holder);
-        seen.holders
+        state
+            .holders
             .extend(listed.holders.into_keys().filter(is_alive));
-        Ok(seen)
+        Ok(state)
     }
 
     /// Writes the holders of a semaphore; false if another contender has changed them meanwhile.
-    async fn write_holders(&self, seen: Seen) -> Result<bool, ClientError> {
-        let holders = seen.holders.into_iter().map(|id| (id, true)).collect();
+    async fn write_holders(&self, state: LockState) -> Result<bool, ClientError> {
+        let holders = state.holders.into_iter().map(|id| (id, true)).collect();
         let value = json!(Semaphore {
             limit: self.limit,
             holders
@@ -268,7 +269,7 @@ impl Claim {
         .to_string();
         self.write(
             &self.key(),
-            ("cas", &seen.version.to_string()),
+            ("cas", &state.version.to_string()),
             value.into(),
         )
         .await
