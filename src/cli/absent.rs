@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-/// Commands, with spaces before subcommands, and why they are absent.
+/// Unsupported commands, such as `config read`, each group with the reason.
 pub(super) const ABSENT: &[(&[&str], &str)] = &[
     (
         &["exec"],

@@ -1,4 +1,4 @@
-//! `agent`: runs an agent until a signal or its end.
+//! `agent`: runs an agent until it receives a signal or stops by itself.
 
 use clap::ArgMatches;
 use quorate_providers::Query;
@@ -11,8 +11,8 @@ use crate::datadir::DataDir;
 use crate::host::raise_descriptor_limit;
 use crate::telemetry::{self, Format, Level, Outputs};
 
-/// Loads and checks the configuration, prints what it starts, and runs the agent. Nothing is
-/// written before all checks.
+/// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
+/// disk until all checks have passed.
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
     let loaded = config::load(matches, check_query).map_err(|errors| refusal(&errors))?;
     let config = loaded.config;
@@ -60,7 +60,7 @@ fn outputs(config: &Config) -> Result<Outputs, Failure> {
     Ok(outputs)
 }
 
-/// Checks a `provider=...` string without a call.
+/// Checks a `provider=...` string without contacting the provider.
 pub(super) fn check_query(text: &str) -> Result<(), String> {
     Query::parse(text)
         .map(|_query| ())
@@ -78,7 +78,7 @@ pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
         .collect()
 }
 
-/// One line for each mistake.
+/// One line for each error.
 pub(super) fn refusal(errors: &ConfigErrors) -> Failure {
     let lines: Vec<String> = errors.iter().map(|error| format!("==> {error}")).collect();
     Failure::new(lines.join("\n"))

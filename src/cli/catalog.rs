@@ -262,7 +262,7 @@ fn read<T: serde::de::DeserializeOwned>(
     read.map_err(|error| Failure::new(format!("Error listing {what}: {error}")))
 }
 
-/// Writes pairs as the API expects them.
+/// Converts `NAME=VALUE` to the `NAME:VALUE` that the API expects.
 fn with_colons(pairs: &[String]) -> Vec<String> {
     let pairs = pairs.iter();
     pairs.map(|pair| pair.replacen('=', ":", 1)).collect()

@@ -55,7 +55,7 @@ impl Completion {
     }
 }
 
-/// Prints the candidates if a shell asks for them, and returns whether one did.
+/// Prints the candidates and returns true if a shell started this process for completion.
 pub(super) fn answer_shell(root: &Command, world: &mut World) -> bool {
     let Some(line) = world.env.get(LINE).filter(|line| !line.is_empty()) else {
         return false;
@@ -68,7 +68,7 @@ pub(super) fn answer_shell(root: &Command, world: &mut World) -> bool {
     true
 }
 
-/// The words that the last word of a line may become.
+/// The possible completions of the last word of a line.
 fn candidates(root: &Command, line: &str) -> Vec<String> {
     let (before, last) = line.rsplit_once(char::is_whitespace).unwrap_or_default();
     let words = before.split_whitespace().skip(1);

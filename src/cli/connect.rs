@@ -1,7 +1,7 @@
 //! Options and environment variables with which commands find their agent.
 //!
 //! An option wins over the variables, and a `QUORATE_` variable over the `CONSUL_` variable with
-//! the same ending.
+//! the same suffix.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,7 +13,7 @@ use crate::config::parse_switch;
 use crate::http::{Access, Client, Token};
 use crate::tls::Caller;
 
-/// The longest token in a file, in bytes. Chosen: far more than a UUID or a JWT.
+/// Maximum size of a token file in bytes; far more than a UUID or a JWT needs.
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
 /// Variables of Consul's command line that ask for something this client cannot do. If they were
@@ -177,7 +177,8 @@ impl AgentOptions {
         })
     }
 
-    /// The token, in Consul's order: option for a file, option, variable for a file, variable.
+    /// The token, with Consul's precedence: `-token-file`, `-token`, `*_HTTP_TOKEN_FILE`,
+    /// `*_HTTP_TOKEN`.
     fn token(&self, env: &Environment) -> Result<Option<Token>, String> {
         if let Some(path) = &self.token_file {
             return token_in(path).map(Some);
@@ -218,7 +219,7 @@ fn token_in(path: &Path) -> Result<Token, String> {
     Ok(Token::new(token.trim().to_owned()))
 }
 
-/// A variable with either prefix; `None` if it is empty.
+/// The value of `QUORATE_name` or else `CONSUL_name`; `None` if it is empty.
 fn variable<'a>(env: &'a Environment, name: &str) -> Option<&'a str> {
     named(env, name).map(|(_, value)| value)
 }

@@ -1,6 +1,7 @@
 //! `debug`: collects an agent's state, metrics, log and profiles in one archive for a bug report.
 //!
-//! A part that cannot be collected is named, and the others are saved: the agent may be the problem.
+//! The agent may be unhealthy, so a part that cannot be collected is reported, and the other parts
+//! are still saved.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -20,9 +21,9 @@ use super::{Failure, World};
 use crate::config::parse_duration;
 use crate::http::Client;
 
-/// The shortest interval. Chosen: more samples would be a load on the agent and show nothing new.
+/// Minimum sampling interval. More samples would load the agent without showing anything new.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// The longest profile of processor time that an agent makes, in seconds.
+/// Maximum length of a CPU profile that an agent records, in seconds.
 const PROFILE_SECONDS_MAX: u64 = 600;
 
 /// What can be collected.
@@ -135,7 +136,7 @@ impl Record {
         }
     }
 
-    /// Writes all wanted files side by side. Returns one line for each that is incomplete.
+    /// Writes the requested files concurrently. Returns one error message per incomplete file.
     async fn collect_all(
         &self,
         client: &Client,

@@ -24,7 +24,8 @@ impl Format {
     }
 }
 
-/// Prints a value as indented JSON. Texts are not changed; JSON escapes control characters.
+/// Prints a value as indented JSON. Strings need no sanitizing, because JSON escapes control
+/// characters.
 pub(super) fn print_json(value: &impl Serialize, world: &mut World) -> Result<(), Failure> {
     let text =
         serde_json::to_string_pretty(value).map_err(Failure::context("Error printing JSON"))?;

@@ -1,4 +1,4 @@
-//! `info`: the state of an agent, and why it does not serve.
+//! `info`: the state of an agent, and why it is not ready.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::screen::Part;
 use super::{Failure, World, why};
 use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WhyJson};
 
-/// The endpoint that says why an agent does not serve.
+/// The endpoint that reports why an agent is not ready.
 const WHY: &str = "/v1/agent/why";
 
 /// Values that change all the time or with every write. Without a terminal, `-watch` prints a line
@@ -26,8 +26,8 @@ const VOLATILE: [&str; 7] = [
     "last_log_index",
 ];
 
-/// The most important values, in their order. They fit into a terminal of 24 rows, below two rows
-/// with the reason.
+/// The most important values, in display order. They fit into a terminal of 24 rows, below the two
+/// rows that show whether the agent is ready.
 const KEY_VALUES: [(&str, &[&str]); 2] = [
     (
         "raft",
@@ -75,8 +75,8 @@ pub(super) struct Info {
 }
 
 impl Info {
-    /// Asks the agent and prints. Returns false if `-why` was given without `-watch`, and the agent
-    /// does not serve.
+    /// Queries the agent and prints its state. Returns false if `-why` was given without `-watch`,
+    /// and the agent is not ready.
     pub(super) async fn run(self, world: &mut World) -> Result<bool, Failure> {
         let client = self.agent.client(&world.env)?;
         let is_drawn = world.out.is_terminal();

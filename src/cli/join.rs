@@ -1,4 +1,4 @@
-//! `join`: lets an agent join others.
+//! `join`: tells an agent to join other agents.
 
 use bytes::Bytes;
 
@@ -74,7 +74,7 @@ impl Join {
     }
 }
 
-/// Whether the agent says that the address is its own.
+/// Whether the agent refused to join an address because it is the agent's own.
 fn is_own(error: &ClientError) -> bool {
     matches!(error, ClientError::Status { body, .. } if body.trim_end().ends_with(OWN_ADDRESS))
 }

@@ -1,4 +1,4 @@
-//! `leave` and `force-leave`: lets an agent leave, or marks a failed member as left.
+//! `leave` and `force-leave`: tells an agent to leave, or marks a failed member as left.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{Failure, World};
 use crate::http::{Client, ClientError, WhyJson};
 use crate::types::Reason;
 
-/// How often a leaving agent is asked for its progress.
+/// How often a leaving agent is polled for its progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Let the agent leave its cluster and stop
@@ -69,8 +69,8 @@ impl Leave {
     }
 }
 
-/// Waits a moment, and then reads the steps of the leave so far from the endpoint that says why an
-/// agent does not serve.
+/// Waits a moment, and then reads the steps of the leave so far from the endpoint that reports why
+/// an agent is not ready.
 async fn seen_stages(client: &Client) -> Vec<String> {
     tokio::time::sleep(POLL_INTERVAL).await;
     let asked = client.get("/v1/agent/why", "", &[]).await;

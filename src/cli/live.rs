@@ -1,7 +1,7 @@
-//! Output that continues: in a terminal a table that is updated in place, otherwise one line per
-//! change.
+//! Continuously updated output: in a terminal a table that is updated in place, otherwise one line
+//! per change.
 //!
-//! The output contains texts of other agents, so control characters for terminals are removed.
+//! The output contains strings from other agents, so control characters for terminals are removed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use super::out::sanitize_line;
 use super::screen::{END_LINE, Part, screen};
 use super::{Failure, World};
 
-/// How often the agent is asked again.
+/// How often the agent is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a request may take before the command says what it is waiting for.
+/// How long a request may take before the command prints what it is waiting for.
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 /// The state of the agent at one moment.
@@ -23,12 +23,12 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Frame {
     /// The parts that are drawn in a terminal, from top to bottom.
     pub(super) parts: Vec<Part>,
-    /// Lines by subject. Without a terminal, a changed line is printed.
+    /// Lines keyed by what they describe, such as a member. Without a terminal, each line is
+    /// printed when it changes.
     pub(super) lines: BTreeMap<String, String>,
 }
 
-/// Prints the state again and again until interrupted. If the agent stops answering, that is an
-/// error.
+/// Prints the state repeatedly until interrupted. Fails if the agent stops responding.
 pub(super) async fn watch(
     world: &mut World,
     mut frame: impl AsyncFnMut() -> Result<Frame, Failure>,

@@ -15,8 +15,8 @@ use crate::http::{Client, MemberJson};
 /// The names of the status codes, in order.
 const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];
 
-/// Columns that are left out in a narrow terminal, least important first. The first one is the same
-/// for all members, the second follows from the type, and the others are usually equal.
+/// Columns that are left out in a narrow terminal, least important first. The partition is the same
+/// for all members, the segment follows from the member's type, and the others are usually equal.
 const OPTIONAL_COLUMNS: [&str; 5] = ["Partition", "Segment", "Protocol", "DC", "Build"];
 
 /// List the members that the agent knows
@@ -57,7 +57,7 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Asks the agent and prints a table. Returns false if no member matches.
+    /// Queries the agent and prints a table. Returns false if no member matches.
     pub(super) async fn run(self, world: &mut World) -> Result<bool, Failure> {
         let status = Regex::new(&self.status)
             .map_err(Failure::context("Failed to compile status regexp"))?;
@@ -79,7 +79,7 @@ impl Members {
         Ok(true)
     }
 
-    /// The matching members in their order.
+    /// The matching members, sorted for display.
     async fn fetch(&self, client: &Client, status: &Regex) -> Result<Vec<MemberJson>, Failure> {
         let mut params = vec![("segment", self.segment.as_str())];
         params.extend(self.wan.then_some(("wan", "1")));

@@ -1,7 +1,7 @@
-//! The command line, with one file per command. A command asks an agent over HTTP, or calls another
-//! module, and prints the result; it decides nothing.
+//! The command line, with one file per command. A command queries an agent over HTTP, or calls
+//! another module, and prints the result; it decides nothing.
 //!
-//! Commands, options, texts, columns and exit codes are Consul's, except for the name of the
+//! Commands, options, messages, columns and exit codes are Consul's, except for the name of the
 //! program. The environment is read only here.
 
 mod absent;
@@ -65,9 +65,9 @@ const DONE: u8 = 0;
 const FAILED: u8 = 1;
 /// Nothing matches, or fewer addresses were found than requested.
 const NOTHING: u8 = 2;
-/// The agent does not serve (`info -why`).
+/// The agent is not ready (`info -why`).
 const NOT_READY: u8 = 2;
-/// The answer has gaps.
+/// The result of `discover` is incomplete.
 const PARTIAL: u8 = 3;
 /// The command whose options are generated from the table of settings.
 const AGENT: &str = "agent";

@@ -14,7 +14,7 @@ pub struct Out {
     is_broken: bool,
     /// Whether the reader of standard output is gone.
     is_abandoned: fn() -> bool,
-    /// Whether standard output, and standard error, is a terminal.
+    /// Whether standard output is a terminal.
     is_terminal: bool,
     is_stderr_terminal: bool,
 }
@@ -65,8 +65,8 @@ impl Out {
         self.is_stderr_terminal
     }
 
-    /// Whether an output failed or the reader is gone. This matters if `-watch` writes to a pipe:
-    /// it prints nothing while nothing changes, and would not notice the closed pipe.
+    /// Whether a write failed or the pipe was closed. The pipe is polled because `-watch` writes
+    /// nothing while nothing changes, and so would never get a write error.
     pub(super) fn is_broken(&mut self) -> bool {
         self.is_broken |= (self.is_abandoned)();
         self.is_broken
@@ -133,7 +133,7 @@ fn has_no_reader() -> bool {
     seen.is_ok() && polled.iter().any(|one| one.revents().intersects(gone))
 }
 
-/// Removes control characters for terminals, except line ends and tabs.
+/// Replaces terminal control characters with U+FFFD, except line ends and tabs.
 pub(super) fn sanitize(text: &str) -> String {
     let one = |c: char| match c {
         '\n' | '\t' => c,

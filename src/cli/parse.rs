@@ -1,4 +1,4 @@
-//! Parses a command line with clap, or finds out what to print instead.
+//! Parses a command line with clap, or returns the help or error message to print instead.
 
 use std::ffi::OsString;
 
@@ -111,7 +111,7 @@ pub(super) fn names(command: &Command, words: &[OsString]) -> Vec<String> {
     names
 }
 
-/// The command with these names.
+/// The subcommand at this path, such as `["kv", "get"]`.
 pub(super) fn named(command: &Command, names: &[String]) -> Command {
     names.iter().fold(command.clone(), |above, name| {
         above.find_subcommand(name).cloned().unwrap_or(above)

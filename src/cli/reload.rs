@@ -1,4 +1,4 @@
-//! `reload`: lets an agent reload its settings.
+//! `reload`: tells an agent to reload its settings.
 
 use bytes::Bytes;
 
@@ -16,7 +16,7 @@ pub(super) struct Reload {
 }
 
 impl Reload {
-    /// Asks the agent, and waits for the result.
+    /// Requests the reload, and waits for the result.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let asked = client.put("/v1/agent/reload", "", &[], Bytes::new()).await;

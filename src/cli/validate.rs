@@ -24,7 +24,7 @@ pub(super) struct Validate {
 }
 
 impl Validate {
-    /// Prints the warnings and the result, with every mistake.
+    /// Prints the warnings and the result, with every error.
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
         if self.paths.is_empty() {
             return Err(Failure::new(config::ConfigError::NoFiles.to_string()));

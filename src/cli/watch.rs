@@ -1,4 +1,4 @@
-//! `watch`: waits for changes of an answer, and prints it or passes it to a program.
+//! `watch`: prints the result of a query, or passes it to a program whenever it changes.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::{Failure, World};
 use crate::definition::{Question, Seen, Watched};
 use crate::http::Client;
 
-/// Pause after a failed request.
+/// Delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How long one blocking read waits: less than the time limit of the client.
 const WAIT: &str = "60s";
@@ -89,7 +89,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Prints the first answer, or runs the program at each change until the command is stopped.
+    /// Prints the first result, or runs the program at each change until the command is stopped.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let watched = self.watched();
         let question = watched.question().map_err(|why| {
@@ -163,7 +163,7 @@ impl Watch {
         Ok((got.index(), got.json_or_null()?))
     }
 
-    /// Runs the program and waits for its end. Prints an error if it fails.
+    /// Runs the program and waits for it to exit. Prints an error if it fails.
     async fn handle(&self, index: u64, answer: &Value, world: &mut World) {
         let mut command = program_command(&self.program, self.shell);
         command.env("CONSUL_INDEX", index.to_string());

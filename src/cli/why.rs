@@ -1,12 +1,12 @@
-//! Prints why an agent does not serve.
+//! Prints why an agent is not ready to serve requests.
 
 use crate::http::{SourceJson, WhyJson};
 
-/// Width of the names before the text of a row.
+/// The column at which the text of a row begins, after its label.
 pub(super) const INDENT: usize = 11;
 
-/// The reason: first its line, then the meaning, what is missing, what to do, and the state of each
-/// join source.
+/// The full report: a summary line, then the meaning, what is missing, what to do, and the state of
+/// each join source.
 pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
@@ -16,7 +16,7 @@ pub(super) fn lines(why: &WhyJson) -> Vec<String> {
         }
     };
     row("since", &format!("{held} ({})", why.since));
-    // Some lines only repeat the meaning.
+    // Omit the meaning if it is identical to the summary line.
     if why.meaning != why.line {
         row("meaning", &why.meaning);
     }

@@ -24,7 +24,7 @@ with_unset! {
     pub struct Config {
         /// Name of this node; by default the host name.
         pub node_name: NodeName = "unset".parse().ok()?,
-        /// Id of this node; `None` if the data directory has it.
+        /// Id of this node; `None` to use the id in the data directory, or create one.
         pub node_id: Option<NodeId>,
         /// Datacenter of this node.
         pub datacenter: Datacenter = "unset".parse().ok()?,
@@ -51,12 +51,12 @@ with_unset! {
         /// `bootstrap`. Unlike `bootstrap`, the value 1 waits for listed servers that do not
         /// answer.
         pub bootstrap_expect: Option<u32>,
-        /// How much must be known before a cluster is formed.
+        /// Which servers must respond before a cluster is bootstrapped.
         pub bootstrap_safety: BootstrapSafety = BootstrapSafety::Majority,
         /// The join sources as written: addresses, names, or checked `provider=...` strings. They
         /// may contain credentials: show them only with [`Config::describe`].
         pub retry_join: Texts,
-        /// Longest wait between two attempts of one source; above zero.
+        /// Maximum delay between two attempts to join through one source; above zero.
         pub retry_interval: Duration,
         /// The number of attempts before giving up; `None` for no limit.
         pub retry_max: Option<u32>,
@@ -113,15 +113,15 @@ with_unset! {
         pub definitions: Definitions,
         /// Which checks may run programs.
         pub script_checks: ScriptChecks,
-        /// How long the catalogue may have an older output of a check.
+        /// Maximum delay before a check's new output is written to the catalogue.
         pub check_update_interval: Duration,
-        /// The most bytes of a check's output; at least 1.
+        /// Maximum size of a check's output in bytes; at least 1.
         pub check_output_max_size: usize,
         /// Do not store the output of checks.
         pub discard_check_output: bool,
         /// Checks use the CA and the certificate of the server port.
         pub enable_agent_tls_for_checks: bool,
-        /// The shortest TTL that a session may have.
+        /// Minimum TTL of a session.
         pub session_ttl_min: Duration,
         /// Multiplies raft's timeouts, 1 to 10.
         pub raft_multiplier: u8,
@@ -282,7 +282,7 @@ impl Config {
     }
 }
 
-/// Inserts a value under a name with dots, which separate the blocks.
+/// Inserts a value at a dotted path: `ports.http` becomes `{"ports": {"http": value}}`.
 fn put(shown: &mut Map<String, Value>, key: &str, value: Value) {
     let Some((block, rest)) = key.split_once('.') else {
         shown.insert(key.to_owned(), value);
@@ -296,17 +296,17 @@ fn put(shown: &mut Map<String, Value>, key: &str, value: Value) {
     }
 }
 
-/// Texts that may contain credentials, which `Debug` hides.
+/// Strings that may contain credentials, which `Debug` hides.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Texts(Vec<String>);
 
 impl Texts {
-    /// Wraps texts.
+    /// Wraps strings.
     pub const fn new(texts: Vec<String>) -> Self {
         Self(texts)
     }
 
-    /// The texts as written, including credentials.
+    /// The strings as written, including credentials.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)
     }
@@ -345,7 +345,7 @@ pub enum Mode {
 }
 
 words! {
-    /// How much must be known before a cluster is formed.
+    /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
         /// More than half of all servers that may exist must consent.
         Majority = "majority",

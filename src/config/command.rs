@@ -16,14 +16,14 @@ const CONFIG_DIR: &str = "config-dir";
 const CONFIG_FORMAT: &str = "config-format";
 const HCL: &str = "hcl";
 
-/// Id of the words after the flags.
+/// Id of the positional arguments, which are always an error.
 const EXTRA: &str = "extra";
 
 /// Heading for the flags that are not settings.
 const SOURCES_HEADING: &str = "Where settings come from";
 
-/// The command `agent` with all its flags. clap accepts any text for a flag; [`load`](super::load)
-/// checks it, so that all mistakes are reported together.
+/// The command `agent` with all its flags. clap accepts any string for a flag;
+/// [`load`](super::load) checks it, so that all errors are reported together.
 pub fn command() -> Command {
     Command::new("agent")
         .about("Run an agent")
@@ -110,11 +110,11 @@ pub(super) struct CommandLine {
     pub(super) paths: Vec<PathBuf>,
     /// The value of `-config-format`.
     pub(super) format: Option<String>,
-    /// The texts of `-hcl`, in the order given.
+    /// The strings of `-hcl`, in the order given.
     pub(super) fragments: Vec<String>,
     /// The given settings, in the order of the table.
     pub(super) flags: Vec<(&'static Setting, String)>,
-    /// The words after the flags.
+    /// The positional arguments.
     pub(super) extra: Vec<String>,
 }
 
@@ -137,8 +137,8 @@ impl CommandLine {
         }
     }
 
-    /// The error for words after the flags. As in Go, the first such word ends the flags, so
-    /// everything after it was not read.
+    /// The error for positional arguments. As in Go, the first one ends flag parsing, so later
+    /// flags were not read.
     pub(super) fn extra_error(&self) -> Option<ConfigError> {
         let first = self.extra.first()?;
         let extra = self.extra.join(" ");
@@ -151,7 +151,7 @@ impl CommandLine {
             .find(|(_, text)| text.starts_with("provider=") && !text.contains(char::is_whitespace));
         let (arguments, hint) =
             if let Some((setting, query)) = query.filter(|_| first.contains('=')) {
-                // The provider's table says which parts are secret.
+                // Mask the query as a whole, because the provider determines which keys are secret.
                 let shown = mask::query(&format!("{query} {extra}"));
                 let shown = shown
                     .strip_prefix(query.as_str())

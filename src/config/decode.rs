@@ -1,7 +1,8 @@
-//! Converts values to the shape of their setting.
+//! Converts parsed values to the type of their setting.
 //!
-//! It accepts more than Consul, such as a number in quotes, but does not guess: a boolean is not
-//! accepted as a text or number, and an empty text is neither a number nor false.
+//! The conversion accepts more than Consul, such as a number in quotes, but does not guess: a
+//! boolean is not accepted as a string or number, and an empty string is neither a number nor
+//! false.
 
 use figment::value::{Dict, Value};
 
@@ -12,7 +13,7 @@ use super::settings::{Kind, Setting};
 use super::syntax::{self, Entry, Tree};
 use crate::types::parse_switch;
 
-/// A value with the wrong shape.
+/// A value with the wrong type.
 pub(super) struct ShapeError {
     /// Where the value was set.
     pub(super) place: Place,
@@ -20,7 +21,7 @@ pub(super) struct ShapeError {
     pub(super) found: String,
 }
 
-/// Values with their places, or the first one with the wrong shape.
+/// Values with their places, or the first one with the wrong type.
 type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 
 /// Converts a value to layers: one for a scalar, one for each element of a list and each pair of a

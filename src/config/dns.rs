@@ -23,7 +23,7 @@ with_unset! {
         pub recursors: Vec<SocketAddr>,
         /// Whether any server may answer, and not only the leader.
         pub allow_stale: bool,
-        /// How old an answer from a server other than the leader may be.
+        /// Maximum staleness of data from a server other than the leader.
         pub max_stale: Duration,
         /// The TTL of answers about nodes.
         pub node_ttl: Duration,
@@ -32,11 +32,11 @@ with_unset! {
         pub service_ttl: BTreeMap<String, Duration>,
         /// Also leave out instances with a warning, not only critical ones.
         pub only_passing: bool,
-        /// The most records over UDP for clients without EDNS.
+        /// Maximum number of records over UDP for clients without EDNS.
         pub udp_answer_limit: usize,
-        /// The most addresses in an answer; 0 for no limit.
+        /// Maximum number of addresses in a response; 0 for no limit.
         pub a_record_limit: usize,
-        /// Mark incomplete answers over UDP, so that clients ask again over TCP.
+        /// Set the TC bit on incomplete UDP responses, so that clients retry over TCP.
         pub enable_truncate: bool,
         /// Do not compress names in answers.
         pub disable_compression: bool,
@@ -44,7 +44,7 @@ with_unset! {
         pub enable_additional_node_meta_txt: bool,
         /// The time limit for one recursor.
         pub recursor_timeout: Duration,
-        /// Which recursor is asked first.
+        /// Which recursor is queried first.
         pub recursor_strategy: RecursorStrategy = RecursorStrategy::Sequential,
         /// The values of the SOA record.
         pub soa: Soa,
@@ -60,12 +60,12 @@ pub struct Soa {
     pub retry: u32,
     /// `dns_config.soa.expire`.
     pub expire: u32,
-    /// `dns_config.soa.min_ttl`: how long the answer that a name does not exist is valid.
+    /// `dns_config.soa.min_ttl`: the TTL of negative responses.
     pub min_ttl: u32,
 }
 
 words! {
-    /// Which recursor is asked first.
+    /// Which recursor is queried first.
     RecursorStrategy {
         /// The first one in the list.
         Sequential = "sequential",

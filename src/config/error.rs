@@ -2,22 +2,22 @@
 
 use std::fmt;
 
-/// All mistakes in a configuration, in the order in which they were found; at least one.
+/// All errors in a configuration, in the order in which they were found; at least one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigErrors(Vec<ConfigError>);
 
 impl ConfigErrors {
-    /// Wraps mistakes; `None` if there are none.
+    /// Wraps errors; `None` if there are none.
     pub(super) fn from_list(errors: Vec<ConfigError>) -> Option<Self> {
         (!errors.is_empty()).then_some(Self(errors))
     }
 
-    /// Wraps one mistake.
+    /// Wraps one error.
     pub(super) fn one(error: ConfigError) -> Self {
         Self(vec![error])
     }
 
-    /// The mistakes.
+    /// The errors.
     pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
         self.0.iter()
     }
@@ -35,12 +35,12 @@ impl fmt::Display for ConfigErrors {
 
 impl std::error::Error for ConfigErrors {}
 
-/// A mistake. Its text is one line that says where it is, what is wrong, and what to do. Secrets
+/// An error. Its message is one line that says where it is, what is wrong, and what to do. Secrets
 /// and credentials are masked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// A file or directory could not be read. The text is Consul's.
+    /// A file or directory could not be read. The message is Consul's.
     #[error("config: Open failed on {path}. {why}")]
     Open {
         /// The given path.
@@ -48,7 +48,7 @@ pub enum ConfigError {
         /// The system's error.
         why: String,
     },
-    /// A file with an unknown extension. The text is Consul's, with this program's formats.
+    /// A file with an unknown extension. The message is Consul's, with this program's formats.
     #[error(
         "file {path} has unknown extension; must be .hcl, .json or .toml, or config format must be set"
     )]
@@ -114,7 +114,7 @@ pub enum ConfigError {
         /// What to do.
         hint: String,
     },
-    /// Settings that contradict each other. The text is Consul's.
+    /// Settings that contradict each other. The message is Consul's.
     #[error("{text} ({from})")]
     Conflict {
         /// What is wrong.
@@ -138,7 +138,7 @@ pub enum ConfigError {
         /// The limit.
         max: usize,
     },
-    /// Words after the flags.
+    /// Unexpected positional arguments.
     #[error("Unexpected extra arguments: [{arguments}]")]
     Arguments {
         /// The words, without secrets.
@@ -153,7 +153,7 @@ pub enum ConfigError {
         /// Its name.
         key: String,
     },
-    /// Words after the flags, where it is clear what was meant.
+    /// Unexpected positional arguments, with a hint at the probable cause.
     #[error("Unexpected extra arguments: [{arguments}]{hint}")]
     MisplacedArguments {
         /// The words, separated by spaces.
@@ -161,7 +161,7 @@ pub enum ConfigError {
         /// What was probably meant, if that can be guessed.
         hint: String,
     },
-    /// No path to check was given. The text is Consul's.
+    /// No path to check was given. The message is Consul's.
     #[error("Must specify at least one config file or directory")]
     NoFiles,
     /// An unknown value of `-config-format`.
@@ -179,7 +179,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Whether some settings could not be read because of this mistake.
+    /// Whether some settings could not be read because of this error.
     pub(super) const fn hides_settings(&self) -> bool {
         matches!(
             self,

@@ -28,7 +28,7 @@ pub struct Explained {
 /// are included only if they were given.
 ///
 /// # Errors
-/// Every mistake in the configuration.
+/// Every error in the configuration.
 pub fn explain(
     matches: &ArgMatches,
     check_query: QueryCheck,

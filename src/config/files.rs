@@ -13,8 +13,7 @@ use super::report::Report;
 use super::syntax::Format;
 use crate::host::open_regular;
 
-/// The largest file in bytes. Chosen: a hundred times the longest example in Consul's
-/// documentation.
+/// Maximum file size in bytes: a hundred times the longest example in Consul's documentation.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// A file and its format.
@@ -85,7 +84,7 @@ pub(super) fn take(file: &Found, layers: &mut Layers<'_>) -> Result<(), ConfigEr
     take_text(&text, file.format, &place, layers)
 }
 
-/// Adds the settings in a text.
+/// Adds the settings in a document.
 pub(super) fn take_text(
     text: &str,
     format: Format,

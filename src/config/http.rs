@@ -11,7 +11,7 @@ use ipnet::IpNet;
 /// The prefix of a unix socket among addresses.
 pub(super) const UNIX: &str = "unix://";
 
-/// The largest write to the cluster in bytes, whatever is configured; raft accepts no larger
+/// Maximum size of a write in bytes, regardless of the configuration; raft accepts no larger
 /// command.
 pub const WRITE_BYTES_MAX: usize = 4 << 20;
 
@@ -65,7 +65,7 @@ pub struct UnixSockets {
 /// The limits and access restrictions of the HTTP API. Each field is a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpConfig {
-    /// Headers that are added to every answer.
+    /// Headers that are added to every response.
     pub response_headers: BTreeMap<String, String>,
     /// Prefixes of paths that are refused.
     pub block_endpoints: Vec<String>,
@@ -73,20 +73,20 @@ pub struct HttpConfig {
     pub allow_write_from: Vec<IpNet>,
     /// Whether `?cached` uses the cache.
     pub use_cache: bool,
-    /// The most connections from one address; 0 for no limit.
+    /// Maximum number of connections from one address; 0 for no limit.
     pub max_conns_per_client: usize,
     /// How long a client's TLS handshake may take.
     pub handshake_within: Duration,
-    /// The largest value of a key, in bytes.
+    /// Maximum size of a key's value, in bytes.
     pub max_value_bytes: usize,
-    /// The largest transaction in bytes.
+    /// Maximum size of a transaction in bytes.
     pub max_txn_bytes: usize,
     /// The default wait of a blocking query.
     pub default_wait: Duration,
-    /// The longest wait of a blocking query.
+    /// Maximum wait of a blocking query.
     pub max_wait: Duration,
-    /// How old an answer about nodes and services may be if the request does not say; zero: only
-    /// the leader answers.
+    /// Maximum staleness of node and service data for requests that choose no consistency mode.
+    /// With zero, the leader handles these requests.
     pub discovery_max_stale: Duration,
     /// Whether profiles are served at `/debug/pprof/`.
     pub enable_debug: bool,

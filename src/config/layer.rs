@@ -16,8 +16,8 @@ use super::report::Report;
 use super::settings::{self, Setting};
 use super::syntax::{Entry, Tree};
 
-/// The most values from all sources. Chosen: twenty for each setting, and few enough to merge them
-/// one by one quickly.
+/// Maximum number of values from all sources: far more than there are settings, and few enough to
+/// merge them one by one quickly.
 const GIVEN_MAX: usize = 4096;
 
 /// Names for a single definition, and the lists to which they belong.
@@ -64,12 +64,12 @@ impl<'r> Layers<'r> {
         (self.given, self.report)
     }
 
-    /// Collects mistakes and warnings.
+    /// Collects errors and warnings.
     pub(super) const fn report(&mut self) -> &mut Report {
         self.report
     }
 
-    /// Adds all entries of a text. If a text has both the old and the new name of a setting, the
+    /// Adds all entries of a document. If it has both the old and the new name of a setting, the
     /// new one wins, so it is added last.
     pub(super) fn take_entries(&mut self, entries: Vec<Entry>, place: &Place) {
         let mut current = Vec::new();

@@ -61,10 +61,10 @@ impl Machine {
         }
     }
 
-    /// Fills the templates in a text. The result is blank if no interface matches.
+    /// Expands the templates in a string. The result is blank if no interface matches.
     ///
     /// # Errors
-    /// What is wrong with a template, as a phrase that follows the value.
+    /// What is wrong with a template, worded to follow "KEY = VALUE" in a message.
     pub(super) fn fill(&self, text: &str) -> Result<String, String> {
         if !text.contains("{{") {
             return Ok(text.to_owned());
@@ -77,7 +77,7 @@ impl Machine {
         })
     }
 
-    /// Why a template had no result, as a phrase that follows the value.
+    /// Why a template had no result, worded to follow "KEY = VALUE" in a message.
     pub(super) fn no_match_reason(&self) -> String {
         let addrs = self.interfaces.iter();
         let addrs: Vec<String> = addrs

@@ -33,14 +33,14 @@ macro_rules! words {
         }
 
         impl $name {
-            /// The word in the documentation.
+            /// The canonical spelling.
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word,)+
                 }
             }
 
-            /// The value for a word, in upper or lower case.
+            /// Parses a word, ignoring case.
             pub(super) fn from_word(word: &str) -> Option<Self> {
                 $(if word.eq_ignore_ascii_case($word) {
                     return Some(Self::$variant);

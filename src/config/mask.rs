@@ -1,9 +1,9 @@
-//! Masks credentials in texts that are shown.
+//! Masks credentials in strings that are shown.
 
 /// The replacement for a secret.
 pub(super) const HIDDEN: &str = "hidden";
 
-/// The longest text in an error, in characters.
+/// Maximum length of a value in an error message, in characters.
 const BRIEF_CHARS_MAX: usize = 100;
 
 /// Like [`query`], and shortened to fit on a line.
@@ -16,12 +16,12 @@ pub(super) fn brief(text: &str) -> String {
     format!("{start}...")
 }
 
-/// Masks possible credentials in a `provider=...` string or any other text.
+/// Masks possible credentials in a `provider=...` string or any other string.
 pub(super) fn query(text: &str) -> String {
     quorate_providers::redact_as(text, HIDDEN)
 }
 
-/// An error text about a value, without the masked parts of the value.
+/// Masks the credentials of `value` wherever the message `why` quotes that value.
 pub(super) fn phrase(why: &str, value: &str) -> String {
     let shown = query(value);
     if shown == value || value.is_empty() {

@@ -20,7 +20,7 @@ impl Merged {
     /// If figment rejects a layer, which is a bug.
     pub(super) fn new(layers: Vec<Given>) -> Result<Self, ConfigError> {
         let figment = layers.into_iter().fold(Figment::new(), Figment::admerge);
-        // Do not use figment's text, because it may quote a value.
+        // Do not use figment's message, because it may quote a secret value.
         let root = figment.find_value("").map_err(|error| ConfigError::Merge {
             key: error.path.join("."),
         })?;

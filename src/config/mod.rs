@@ -1,7 +1,7 @@
 //! Reads the configuration of an agent: first figment layers, then merged values, then a checked
 //! [`Config`]. The table of settings ([`SETTINGS`]) defines their names.
 //!
-//! Sources, their order, merging, names, defaults and texts are Consul's. The environment is not
+//! Sources, their order, merging, names, defaults and messages are Consul's. The environment is not
 //! used. For settings without effect there is a warning, or an error if ignoring them would be
 //! unsafe. This module does not write, listen or log: warnings are returned.
 
@@ -71,15 +71,15 @@ pub type QueryCheck = fn(&str) -> Result<(), String>;
 pub struct Loaded {
     /// The configuration.
     pub config: Config,
-    /// Warnings, which the caller logs once logging has started. The texts are Consul's where it
-    /// has them.
+    /// Warnings, which the caller logs once logging has started. Where Consul has the same warning,
+    /// the wording is Consul's.
     pub warnings: Vec<String>,
 }
 
 /// Reads the configuration for a command line. `matches` are those of [`command()`].
 ///
 /// # Errors
-/// Every mistake in the configuration.
+/// Every error in the configuration.
 pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
     load_given(
         CommandLine::from_matches(matches),
@@ -93,7 +93,7 @@ pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, Con
 /// the value of `-config-format`, if given.
 ///
 /// # Errors
-/// Every mistake. None of them depends on the name or addresses of this machine.
+/// Every error. None of them depends on the name or addresses of this machine.
 pub fn load_files(
     paths: &[PathBuf],
     format: Option<&str>,
@@ -113,7 +113,7 @@ pub fn load_files(
 /// Reads the services that files and directories define. The files need no other settings.
 ///
 /// # Errors
-/// Every mistake in the files.
+/// Every error in the files.
 pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, ConfigErrors> {
     let given = CommandLine {
         paths: paths.to_vec(),
@@ -130,7 +130,8 @@ fn load_given(
     check_query: QueryCheck,
     machine: &Machine,
 ) -> Result<(Loaded, Merged), ConfigErrors> {
-    // Nothing after these words was read, which may have caused all other mistakes.
+    // Report only this error: flags after a positional argument were not read, so any other error
+    // may be a consequence.
     if let Some(error) = given.extra_error() {
         return Err(ConfigErrors::one(error));
     }

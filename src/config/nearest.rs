@@ -3,8 +3,7 @@
 /// The most similar name; `None` if no name is similar.
 ///
 /// Names are similar if at most a third of the letters have to be changed, added, removed or
-/// swapped with a neighbour. Chosen: that allows one mistake in a short word, and two or three in a
-/// long one.
+/// swapped with a neighbour. That allows one typo in a short word, and two or three in a long one.
 pub fn nearest<'n>(text: &str, names: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
     let bound = text.chars().count().div_ceil(3).min(3);
     names

@@ -1,25 +1,25 @@
-//! Collects mistakes and warnings, so that an operator sees all of them together.
+//! Collects errors and warnings, so that an operator sees all of them together.
 
 use super::error::ConfigError;
 
-/// The mistakes and warnings so far.
+/// The errors and warnings so far.
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    /// Mistakes, which keep the agent from starting.
+    /// Errors, which keep the agent from starting.
     pub(super) errors: Vec<ConfigError>,
     /// Warnings, which are logged once.
     pub(super) warnings: Vec<String>,
 }
 
 impl Report {
-    /// Adds a mistake.
+    /// Adds an error.
     pub(super) fn error(&mut self, error: ConfigError) {
         self.errors.push(error);
     }
 
-    /// Removes mistakes that may only follow from earlier ones: a missing or contradicting setting
+    /// Removes errors that may only follow from earlier ones: a missing or contradicting setting
     /// may be in a source that could not be read, or have a misspelt name. `found` is the number of
-    /// mistakes before the values were checked.
+    /// errors before the values were checked.
     pub(super) fn drop_consequences(&mut self, found: usize) {
         let checked = self.errors.split_off(found.min(self.errors.len()));
         let is_partial = self.errors.iter().any(ConfigError::hides_settings);

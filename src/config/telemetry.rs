@@ -34,7 +34,7 @@ impl Default for TelemetryConfig {
 }
 
 impl TelemetryConfig {
-    /// A name with the prefix.
+    /// Prepends `metrics_prefix` to the name of a metric.
     pub(crate) fn name(&self, name: &str) -> String {
         match self.metrics_prefix.as_str() {
             "" => name.to_owned(),

@@ -14,7 +14,7 @@ pub struct TlsBlocks {
     pub internal_rpc: TlsBlock,
 }
 
-/// The settings in `tls` that [`TlsBlocks`] does not hold. A `ca_path` is a folder with the CA's
+/// The settings in `tls` that [`TlsBlocks`] does not hold. A `ca_path` is a directory with the CA's
 /// certificates, used if `ca_file` is not set.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -41,18 +41,18 @@ pub struct TlsBlock {
     pub key_file: Option<PathBuf>,
     /// The oldest accepted TLS version.
     pub min_version: Option<MinVersion>,
-    /// Whether callers must show certificates.
+    /// Whether incoming connections must present a client certificate.
     pub verify_incoming: Option<bool>,
-    /// Whether servers must show certificates.
+    /// Whether servers must present a certificate.
     pub verify_outgoing: Option<bool>,
-    /// Whether servers must show certificates for a server's name.
+    /// Whether servers must present a certificate for `server.DATACENTER.DOMAIN`.
     pub verify_server_hostname: Option<bool>,
 }
 
 impl TlsBlocks {
-    /// The settings of the server port: those of its own block, completed by the defaults. Checking
-    /// names includes checking certificates. A client has no server port, so `verify_incoming` has
-    /// no effect on it.
+    /// The settings of the server port: those of its own block, completed by the defaults.
+    /// `verify_server_hostname` implies `verify_outgoing`. A client has no server port, so
+    /// `verify_incoming` has no effect on it.
     pub(super) fn of_rpc(
         &self,
         extras: &TlsExtras,

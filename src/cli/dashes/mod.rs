@@ -14,7 +14,7 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::config::{nearest, parse_switch};
 
-/// Why a word is not a valid flag of the command. The first sentence of each text is Go's.
+/// Why a word is not a valid flag of the command. The first sentence of each message is Go's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FlagError {
     /// The command has no such flag.
@@ -67,9 +67,9 @@ fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!("; did you mean -{name}?"))
 }
 
-/// Converts words, starting with the program's name, to those with the same meaning for clap.
+/// Converts Go-style arguments, starting with the program's name, to equivalent ones for clap.
 ///
-/// It includes subcommands. A flag whose value is optional has to be declared with
+/// Flags of subcommands are converted too. A flag whose value is optional has to be declared with
 /// `require_equals`. `-h`, `-help`, `-v` and `-version` become clap's own flags, unless the command
 /// has flags with these names.
 ///
@@ -158,7 +158,7 @@ fn split(word: &OsStr) -> Result<Option<Flag<'_>>, FlagError> {
     }))
 }
 
-/// The command whose flags are read, and the flags of its parents that are valid below them.
+/// The command whose flags are read, and the global flags that it inherits from its parents.
 struct Scope<'c> {
     command: &'c Command,
     globals: Vec<&'c Arg>,
@@ -212,7 +212,7 @@ impl<'c> Scope<'c> {
                 .next()
                 .ok_or_else(|| FlagError::NoValue { name: name.clone() })?,
         };
-        // Scripts write `-ca-file="$CA"` also if they have no such file.
+        // Ignore an empty path: scripts pass `-ca-file="$CA"` even if `CA` is unset.
         let is_one_path = arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
             && matches!(arg.get_action(), ArgAction::Set);
         if is_one_path && value.is_empty() {
@@ -255,7 +255,7 @@ fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
     Some(match error.source() {
         Some(why) if why.is::<std::num::ParseIntError>() => format!("{why}; write a whole number"),
         Some(why) => why.to_string(),
-        // An empty path, or a text that is not UTF-8: clap has the message.
+        // An empty path, or a string that is not UTF-8: clap reports this error later.
         None if possible.is_empty() => return None,
         None => format!("write one of {}", possible.join(", ")),
     })

@@ -2,8 +2,8 @@
 //!
 //! The words are joined by single spaces to one string. Its addresses are printed on one line,
 //! which is empty if there are none. The log goes to standard error, unless `-q` is given. There
-//! are two differences to go-discover: errors are always printed, and the exit code for an answer
-//! with gaps is 3.
+//! are two differences to go-discover: errors are always printed, and the exit code is 3 if the
+//! result is incomplete (for example, one region could not be read).
 
 use quorate_providers::{Io, Limits, PROVIDERS};
 

@@ -41,7 +41,7 @@ fn line(instance: &Instance, fate: &Fate) -> String {
     }
 }
 
-/// The name of a fate, and the reason if there is one.
+/// Whether an instance was kept, dropped or unreachable, and the reason if there is one.
 pub(super) fn fate(fate: &Fate) -> (&'static str, Option<&str>) {
     match fate {
         Fate::Kept(_) => ("kept", None),

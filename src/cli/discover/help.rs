@@ -22,10 +22,10 @@ pub(super) fn list(world: &mut World) {
 /// Prints the documentation of a provider.
 ///
 /// # Errors
-/// If it does not exist. The error suggests similar names.
+/// If the provider does not exist. The error suggests similar names.
 pub(super) fn one(name: &str, world: &mut World) -> Result<(), Failure> {
     let Some(provider) = PROVIDERS.iter().find(|provider| provider.name() == name) else {
-        // Parse a string with this name, to get the same error text.
+        // Parse a query for this name, to get the parser's message for an unknown provider.
         let quoted = name.replace(['"', '\\'], "");
         let refused = Query::parse(&format!("provider=\"{quoted}\""));
         let why = refused.map_or_else(|error| error.to_string(), |query| query.to_string());

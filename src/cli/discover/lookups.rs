@@ -63,7 +63,7 @@ impl<'a> Lookups<'a> {
         self.texts.len() > 1
     }
 
-    /// Starts all lookups. `tell` gets each result as soon as it is there.
+    /// Starts all lookups. `on_result` gets each result as soon as it is available.
     pub(super) async fn run(&self, mut on_result: impl FnMut(Finished<'a>)) {
         let start = |(index, text): (usize, &'a String)| self.one(index, text);
         let mut running: FuturesUnordered<_> = self.texts.iter().enumerate().map(start).collect();

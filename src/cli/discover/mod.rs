@@ -3,7 +3,7 @@
 //!
 //! Results go to standard output, and everything else to standard error. Exit codes: 0 for a
 //! complete answer, even an empty one; 1 for an error; 2 for fewer addresses than `-at-least`; 3
-//! for an answer with gaps.
+//! for an incomplete answer, which has "gaps": parts, such as a region, that could not be read.
 
 mod addrs;
 mod explain;
@@ -109,12 +109,13 @@ struct Count {
     found: usize,
     /// How many lookups returned an answer, complete or not.
     answered: usize,
-    /// How many `provider=...` strings got no answer, plus the number of gaps in the answers.
+    /// How many `provider=...` strings got no answer, plus the number of parts (such as regions)
+    /// that could not be read.
     missing: usize,
 }
 
 impl Count {
-    /// Counts a result, except for its addresses.
+    /// Counts a result. The caller sets `found`, after removing duplicate addresses.
     const fn add(&mut self, outcome: &Outcome) {
         match outcome {
             Outcome::Refused(_) | Outcome::Failed(_) => self.missing += 1,
@@ -125,7 +126,7 @@ impl Count {
         }
     }
 
-    /// The exit code. Too few addresses take precedence over gaps.
+    /// The exit code. Too few addresses take precedence over an incomplete result.
     const fn code(self, at_least: usize) -> u8 {
         if self.answered == 0 {
             FAILED
@@ -222,7 +223,8 @@ impl Discover {
     }
 }
 
-/// The error for an invalid `provider=...` string, with a picture of the mistake below it.
+/// The error for an invalid `provider=...` string, followed by the string with the position of the
+/// error marked.
 fn refusal(text: &str, error: &QueryError) -> String {
     let words = chain("Error in the string", error);
     let Some(picture) = quorate_providers::picture(text, error) else {

@@ -60,7 +60,7 @@ fn is_bare(key: &str) -> bool {
 }
 
 /// Whether the value may have been quoted in the shell. Values that begin with an equals sign or
-/// contain quotes are not changed, so that the parser reports the mistake.
+/// contain quotes are not changed, so that the parser reports the error.
 fn is_plain(value: &str) -> bool {
     !value.is_empty() && !value.starts_with([' ', '=']) && !value.contains(['"', '\n'])
 }

@@ -55,7 +55,8 @@ pub(in crate::cli) struct Get {
 }
 
 impl Get {
-    /// Reads and prints. A key that does not exist is an error, an empty list is not.
+    /// Reads the key or keys and prints them. A key that does not exist is an error, an empty list
+    /// is not.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let key = one_key(&self.args)?;
         if key.is_empty() && !self.recurse && !self.keys {

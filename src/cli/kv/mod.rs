@@ -1,5 +1,5 @@
-//! `kv`: keys and values. A leading slash of a key is removed, because people write it although no
-//! key begins with one.
+//! `kv`: keys and values. A leading slash of a key is removed, because users often type one
+//! although keys never begin with a slash.
 
 mod delete;
 mod get;

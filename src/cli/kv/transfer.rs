@@ -9,7 +9,7 @@ use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::http::LockedKvJson;
 
-/// The most bytes that are imported at once. Chosen: ten times a store of usual size.
+/// Maximum size of one import in bytes: ten times the size of a typical store.
 const IMPORT_BYTES_MAX: u64 = 1 << 30;
 
 /// A key in the exported JSON.

@@ -9,9 +9,10 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-/// How long the program may take to end after SIGTERM. As in Consul.
+/// How long the program may take to exit after SIGTERM. As in Consul.
 const GRACE: Duration = Duration::from_secs(5);
-/// How often a stopping process group is checked; only direct children can be waited for.
+/// How often a stopping process group is polled. Polling is needed because only direct children can
+/// be waited for.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// A running program.
@@ -44,7 +45,7 @@ impl Child {
         })
     }
 
-    /// Waits for the program's end, and passes SIGHUP on to it. Otherwise a closed terminal would
+    /// Waits for the program to exit, and forwards SIGHUP to it. Otherwise a closed terminal would
     /// end only this command, and the program would continue without the lock.
     pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let mut hangup = signal(SignalKind::hangup())?;
@@ -56,7 +57,7 @@ impl Child {
         }
     }
 
-    /// Asks the processes to end, and kills those that do not.
+    /// Sends SIGTERM, and then SIGKILL if a process is still running after [`GRACE`].
     pub(super) async fn stop(mut self) {
         self.send(Signal::TERM);
         let ending = async {

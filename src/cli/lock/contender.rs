@@ -1,5 +1,5 @@
 //! Locks and semaphores in the key-value store, laid out as Consul's client libraries do it, so
-//! that programs of both kinds can share them.
+//! that this command and programs that use those libraries can share them.
 //!
 //! A lock is the key `PREFIX/.lock`, held by a session. For a semaphore, that key lists the
 //! holders, and each contender holds the key `PREFIX/SESSION` to show that it is alive.
@@ -26,7 +26,7 @@ const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 const TTL: Duration = Duration::from_secs(15);
 /// How long one blocking read waits. As in Consul.
 const WAIT: &str = "15s";
-/// Pause after a failed request, and between attempts during a lock delay.
+/// Delay after a failed request, and between attempts during a lock delay.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Why a lock cannot be used.
@@ -142,7 +142,8 @@ impl Contender {
         }
     }
 
-    /// Returns when this session no longer holds the lock, or that could not be checked.
+    /// Returns when this session no longer holds the lock, or when reading the lock still fails
+    /// after `retries` retries.
     pub(super) async fn lost(&self, retries: u32) {
         let watching = async {
             let (mut index, mut failures) = (0, 0);
@@ -168,12 +169,12 @@ impl Contender {
     /// Releases the lock, ends the session, and deletes the key if no other session holds it.
     pub(super) async fn release(self) -> Result<(), LockError> {
         if !self.is_semaphore() {
-            // Ending the session alone would start the lock delay.
+            // Release the key first: destroying a session that holds it would start the lock delay.
             self.write(&self.key(), ("release", &self.session), Bytes::new())
                 .await?;
         }
         self.on_session("/v1/session/destroy/").await?;
-        // The rest only tidies up: a holder without a session does not count.
+        // Deleting the key is only cleanup and may fail: holders without a session are ignored.
         if let Ok(state) = self.read(0).await
             && state.holders.is_empty()
             && state.version > 0
@@ -186,7 +187,7 @@ impl Contender {
         Ok(())
     }
 
-    /// Renews the session. Returns when it has ended, or may have expired.
+    /// Keeps renewing the session. Returns when the session was destroyed or may have expired.
     async fn keep_alive(&self) {
         let mut expires = Instant::now() + TTL;
         while Instant::now() < expires {
@@ -210,7 +211,7 @@ impl Contender {
             .map(drop)
     }
 
-    /// Reads the state. With an index above 0, it first waits for a change, but not for ever.
+    /// Reads the state. With an index above 0, it first waits up to [`WAIT`] for a change.
     async fn read(&self, index: u64) -> Result<LockState, LockError> {
         let (key, after) = (self.key(), index.to_string());
         let mut params = self.server.params();

@@ -1,7 +1,7 @@
 //! `lock`: runs a program while a lock is held, so that only one such program runs in the cluster,
 //! or with `-n` only a few.
 //!
-//! If the lock is lost, the program is stopped, because another one may have started.
+//! If the lock is lost, the program is stopped, because another holder may already be running.
 
 mod child;
 mod contender;
@@ -144,7 +144,7 @@ impl Lock {
         }
     }
 
-    /// Runs the program until it ends, the lock is lost, or this command is interrupted.
+    /// Runs the program until it exits, the lock is lost, or this command is interrupted.
     async fn supervise(
         &self,
         program: &[String],

@@ -18,8 +18,8 @@ pub(in crate::cli) struct Abandon {
 }
 
 impl Abandon {
-    /// Asks only this agent. If other servers report the same stuck bootstrap, run the command for
-    /// each of them.
+    /// Sends the request to one agent only. If other servers report the same stuck bootstrap, run
+    /// the command for each of them.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |why: String| Failure::new(format!("Error abandoning the founding: {why}"));
         let client = self.agent.client(&world.env)?;

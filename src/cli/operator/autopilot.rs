@@ -26,7 +26,7 @@ pub(in crate::cli) struct GetConfig {
 }
 
 impl GetConfig {
-    /// Asks the leader, or with `-stale` any server.
+    /// Queries the leader, or with `-stale` any server.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let asked = client.get(CONFIGURATION, "", &self.read.params()).await;
@@ -160,7 +160,7 @@ pub(in crate::cli) struct State {
 }
 
 impl State {
-    /// Asks the leader, through any agent.
+    /// Sends the request to the agent, which forwards it to the leader.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |why: String| Failure::new(format!("Error querying Autopilot state: {why}"));
         let client = self.agent.client(&world.env)?;

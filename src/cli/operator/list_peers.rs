@@ -20,7 +20,7 @@ pub(in crate::cli) struct ListPeers {
 }
 
 impl ListPeers {
-    /// Asks the leader, or with `-stale` any server, and prints a table.
+    /// Queries the leader, or with `-stale` any server, and prints a table.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/raft/configuration";

@@ -31,7 +31,7 @@ pub(in crate::cli) struct RemovePeer {
 }
 
 impl RemovePeer {
-    /// Asks the leader, through any agent.
+    /// Sends the request to the agent, which forwards it to the leader.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |why: String| Failure::new(format!("Error removing peer: {why}"));
         let filled = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
@@ -74,7 +74,7 @@ pub(in crate::cli) struct TransferLeader {
 }
 
 impl TransferLeader {
-    /// Asks the leader, through any agent.
+    /// Sends the request to the agent, which forwards it to the leader.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let mut params = self.server.params();

@@ -54,7 +54,7 @@ struct Counts {
 }
 
 impl Instances {
-    /// Asks the leader, or with `-stale` any server.
+    /// Queries the leader, or with `-stale` any server.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let report = self.fetch(&client).await;

@@ -86,7 +86,7 @@ impl Save {
         Ok(archive.meta.index)
     }
 
-    /// The path with the facts of `-append-filename` before its extension.
+    /// The path with the values that `-append-filename` selects inserted before its extension.
     async fn path(&self, client: &Client, given: &Path) -> Result<PathBuf, ClientError> {
         if self.append_filename.is_empty() {
             return Ok(given.to_owned());

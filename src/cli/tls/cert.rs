@@ -9,8 +9,8 @@ use crate::tls::make::Wish;
 
 /// The placeholder for the domain in the default names of the CA's files.
 const DOMAIN: &str = "#DOMAIN#";
-/// How many numbers are tried to find a free file name. Chosen: a directory never has so many
-/// certificates.
+/// How many sequence numbers are tried to find an unused file name; far more than the certificates
+/// in any real directory.
 const NUMBERS: u32 = 100_000;
 
 /// Make a certificate and its key: DC-server-DOMAIN-N.pem or DC-client-DOMAIN-N.pem, and -key.pem
@@ -108,7 +108,7 @@ impl Create {
     }
 }
 
-/// The first file names that are free.
+/// The first unused pair of file names for a certificate and its key.
 fn free(prefix: &str) -> Result<(String, String), Failure> {
     let names = |number| {
         (

@@ -73,7 +73,7 @@ fn save(made: &Made, certificate: &str, key: &str, world: &mut World) -> Result<
     Ok(())
 }
 
-/// Checks that a text can be part of a file name.
+/// Checks that a string can be part of a file name.
 fn check_word(option: &str, text: &str) -> Result<(), Failure> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.is_empty() || text.starts_with('.') || !text.chars().all(is_good) {

@@ -282,7 +282,7 @@ fn parse_ips(text: &str) -> Result<Vec<IpAddr>, String> {
     unique_words(text).map(parse_ip).collect()
 }
 
-/// The words of a text, each once: two templates may produce the same address.
+/// The words of a string, each once: two templates may produce the same address.
 fn unique_words(text: &str) -> impl Iterator<Item = &str> {
     let mut seen = BTreeSet::new();
     text.split_whitespace()

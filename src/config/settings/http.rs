@@ -9,7 +9,7 @@ use super::field::Plain as _;
 use super::reader::Reader;
 use crate::config::WRITE_BYTES_MAX;
 
-/// The largest configurable value: together with its key it must fit into one write.
+/// Upper bound for the size limits: a value and its key must together fit into one write.
 const VALUE_BYTES_MAX: usize = WRITE_BYTES_MAX - (64 << 10);
 
 settings! {

@@ -6,7 +6,7 @@ use super::field::Plain as _;
 use super::reader::{Reader, duration};
 use crate::config::Mode;
 
-/// The lowest `server_rejoin_age_max`, as in Consul.
+/// Minimum `server_rejoin_age_max`, as in Consul.
 const REJOIN_AGE_MIN: Duration = Duration::from_hours(6);
 
 settings! {

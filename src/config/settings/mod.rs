@@ -3,8 +3,8 @@
 //! it.
 //!
 //! Names, flags and defaults are Consul's, except `bootstrap_safety`, `encrypt_accept` and
-//! `ui_config.label`. The table has every setting that Consul 1.21 accepts, with what happens to it
-//! here.
+//! `ui_config.label`. The table has every setting that Consul 1.21 accepts, and how this program
+//! handles it.
 
 /// Declares `ROWS`, a part of the table. Each row has this form:
 ///

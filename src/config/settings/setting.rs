@@ -6,22 +6,22 @@ use super::field::Field;
 use super::reader::Reader;
 use crate::config::Config;
 
-/// The type of a setting. Other types are converted if possible: a text with digits
-/// is accepted as a number.
+/// The type of a setting. Other types are converted if possible: a string with digits is accepted
+/// as a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// `true` or `false`, also as text (`"true"`, `"1"`) or as a number.
     Switch,
     /// A whole number, also as text (`"8500"`, `"0x2134"`).
     Integer,
-    /// A text, also a number, which is kept as it was written in decimal.
+    /// A string, also a number, which is kept as it was written in decimal.
     Text,
     /// A duration as text with a unit, such as `30s` or `1h30m`.
     Duration,
     /// A list, concatenated over all sources; a single element is accepted too. The elements are
     /// blocks for `services`, `checks` and `watches`, and strings otherwise.
     List,
-    /// Texts by name, merged over all sources. On the command line: `name:value`.
+    /// Strings by name, merged over all sources. On the command line: `name:value`.
     Map,
 }
 
@@ -39,12 +39,12 @@ impl Kind {
     }
 }
 
-/// What happens to a setting of Consul here.
+/// How this program handles a setting that Consul has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// The setting works.
     Works,
-    /// The setting is accepted, and has no effect for a harmless reason, which the text says.
+    /// The setting is accepted, and has no effect for the harmless reason given.
     Idle(&'static str),
     /// The setting is accepted with a warning. The text says what is missing.
     Missing(&'static str),

@@ -103,7 +103,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     }
 }
 
-/// Settings that contradict each other, with Consul's texts where it has them.
+/// Settings that contradict each other, as (applies, message, hint). The messages are Consul's
+/// where it has the same rule.
 fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5] {
     let has_ca = rpc.ca_file.is_some();
     let (has_cert, has_key) = (rpc.cert_file.is_some(), rpc.key_file.is_some());

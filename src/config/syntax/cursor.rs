@@ -1,10 +1,10 @@
-//! Reads a text one character at a time, and keeps track of line and column.
+//! Reads a document one character at a time, and keeps track of line and column.
 
 use std::str::Chars;
 
 use super::{Position, SyntaxError};
 
-/// A position in a text.
+/// A position in a document.
 pub(super) struct Cursor<'a> {
     rest: Chars<'a>,
     spot: Position,
@@ -45,7 +45,7 @@ impl<'a> Cursor<'a> {
         Some(found)
     }
 
-    /// Reads this text, if it comes next.
+    /// Consumes `text` and returns true if the input continues with it.
     pub(super) fn eat(&mut self, text: &str) -> bool {
         let is_next = self.rest().starts_with(text);
         if is_next {

@@ -8,7 +8,7 @@
 use super::cursor::{Cursor, fail_at};
 use super::{Entry, Position, SyntaxError, Tree, check_depth, number, quoted};
 
-/// Parses a text.
+/// Parses a document.
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     let cursor = Cursor::new(text);
     Parser { cursor }.entries(0, None)
@@ -88,7 +88,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a value. A block or list in it has this depth.
+    /// Parses a value. `depth` is its nesting level, if it is a block or list.
     fn value(&mut self, depth: usize) -> Result<Tree, SyntaxError> {
         let spot = self.cursor.spot();
         match self.cursor.peek() {
@@ -166,7 +166,7 @@ impl Parser<'_> {
     }
 }
 
-/// Nests a value under its keys. The position is that of the value.
+/// Nests a value under its keys. For example, `a b { ... }` becomes `a { b { ... } }`.
 fn nest(keys: Vec<Key>, value: Tree, spot: Position) -> Result<Entry, SyntaxError> {
     let mut keys = keys.into_iter();
     let Some((key, spot)) = keys.next() else {

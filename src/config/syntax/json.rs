@@ -7,7 +7,7 @@
 use super::cursor::{Cursor, fail_at};
 use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quoted};
 
-/// Parses a text. As in Consul, JSON in an HCL file may have trailing commas.
+/// Parses a document. As in Consul, JSON in an HCL file may have trailing commas.
 pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
     let mut cursor = Cursor::new(text);
     skip_blank(&mut cursor);

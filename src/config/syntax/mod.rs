@@ -14,11 +14,11 @@ mod quoted;
 mod tests;
 mod toml;
 
-/// The deepest nesting of blocks and lists. Chosen: settings need two levels, and the recursive
-/// parser must stop long before the stack is full.
+/// Maximum nesting of blocks and lists. Settings need only a few levels, and the recursive parser
+/// must stop long before the stack is full.
 const DEPTH_MAX: usize = 32;
 
-/// A position in a text. Lines and columns count from 1, columns in characters.
+/// A position in a document. Lines and columns count from 1, columns in characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Position {
     /// Line.
@@ -54,7 +54,7 @@ pub(super) struct Entry {
     pub value: Tree,
 }
 
-/// A value. `Debug` exists only in tests, because any text may be a secret.
+/// A value. `Debug` exists only in tests, because any string may be a secret.
 #[derive(Clone, PartialEq)]
 #[cfg_attr(test, derive(Debug))]
 pub(super) enum Tree {
@@ -66,7 +66,7 @@ pub(super) enum Tree {
     Integer(i64),
     /// A number with a fraction or an exponent.
     Float(f64),
-    /// A text, with its escapes decoded.
+    /// A string, with its escapes decoded.
     Text(String),
     /// Values in order, each with its position.
     List(Vec<(Position, Self)>),
@@ -77,7 +77,7 @@ pub(super) enum Tree {
 /// The formats of configuration files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
-    /// HCL 1, as Consul reads it. A text that begins with a brace is JSON.
+    /// HCL 1, as Consul reads it. A document that begins with a brace is JSON.
     Hcl,
     /// JSON (RFC 8259).
     Json,
@@ -96,7 +96,7 @@ impl Format {
         }
     }
 
-    /// Parses a text. An empty one has no entries.
+    /// Parses a document. An empty one has no entries.
     ///
     /// # Errors
     /// The first syntax error, or nesting that is too deep.
@@ -117,7 +117,8 @@ impl Format {
         })
     }
 
-    /// The usual causes of a syntax error in a text that was copied from a web page or a document.
+    /// The usual causes of a syntax error in text that was copied from a web page or a word
+    /// processor.
     fn cause(self, text: &str, spot: Position) -> Option<&'static str> {
         let (_, line) = (1..).zip(text.lines()).find(|(at, _)| spot.line.eq(at))?;
         let rest = (1..)
@@ -136,7 +137,7 @@ impl Format {
     }
 }
 
-/// Parses a whole number as HCL 1 writes it. Texts that are converted to numbers use the same
+/// Parses a whole number as HCL 1 writes it. Strings that are converted to numbers use the same
 /// notation.
 pub(super) fn parse_integer(text: &str) -> Option<i64> {
     match number::parse_hcl(text)? {

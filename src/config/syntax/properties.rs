@@ -1,11 +1,11 @@
-//! Properties for any text: no panic, the same result for JSON as `serde_json`, and values can be
+//! Properties for any string: no panic, the same result for JSON as `serde_json`, and values can be
 //! read back.
 
 use proptest::prelude::*;
 
 use super::{Format, Tree};
 
-/// Texts that are almost valid, made of pieces of the three formats.
+/// Strings that are almost valid, made of pieces of the three formats.
 fn almost() -> impl Strategy<Value = String> {
     let piece = prop::sample::select(vec![
         "a", "\"b\"", "=", "{", "}", "[", "]", ",", ":", "1", "-0x1f", "1.5e3", "true", "null",

@@ -1,11 +1,11 @@
-//! Quoted texts of HCL 1 and JSON, and HCL's heredocs.
+//! Quoted strings of HCL 1 and JSON, and HCL's heredocs.
 
 use super::cursor::{Cursor, fail_at};
 use super::{Position, SyntaxError};
 
 const NOT_CLOSED: &str = "the text that begins here has no closing quote on its line";
 
-/// Parses a quoted text of HCL 1. The cursor is at the opening quote.
+/// Parses a quoted string of HCL 1. The cursor is at the opening quote.
 ///
 /// Escapes are Go's. `${...}` is kept unchanged, including quotes and line ends in it, because HCL
 /// 1 leaves interpolation to the program (hashicorp/hcl, `scanner.scanString`).
@@ -111,7 +111,7 @@ fn take_code(cursor: &mut Cursor<'_>, len: usize, radix: u32) -> Option<u32> {
     })
 }
 
-/// Parses a text of JSON (RFC 8259, section 7). The cursor is at the opening quote.
+/// Parses a JSON string (RFC 8259, section 7). The cursor is at the opening quote.
 pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
     let opened = cursor.spot();
     cursor.next();

@@ -8,7 +8,7 @@ use toml::Spanned;
 
 use super::{Entry, Position, SyntaxError, Tree};
 
-/// Parses a text.
+/// Parses a document.
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     let lines = Lines::new(text);
     match toml::from_str(text) {
@@ -54,12 +54,12 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// The crate's error without line ends.
+/// Joins the lines of an error message from the `toml` crate.
 fn one_line(message: &str) -> String {
     message.lines().collect::<Vec<_>>().join(", ")
 }
 
-/// A value from the crate, with byte offsets.
+/// A value from the `toml` crate, with byte offsets.
 enum Item {
     Plain(Tree),
     Array(Vec<Spanned<Self>>),

@@ -34,7 +34,7 @@ const NAMES: [&str; 19] = [
     "unique",
 ];
 
-/// Calls a function. The result of the command before it is the last argument.
+/// Calls a function. The result of the previous command in the pipeline is the last argument.
 pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Value, String> {
     use Value::{Interfaces, Text};
     let of_name = |pattern: &str| {
@@ -164,7 +164,7 @@ fn network(one: &Interface) -> IpAddr {
 
 type Filter = Box<dyn Fn(&Interface) -> bool>;
 
-/// Keeps the interfaces that match, or those that do not.
+/// Keeps the matching interfaces if `is_kept` is true, and the other interfaces otherwise.
 fn select(
     by: &str,
     what: &str,
@@ -316,7 +316,8 @@ fn sort(by: &str, mut list: Vec<Interface>) -> Result<Vec<Interface>, String> {
     Ok(list)
 }
 
-/// Adds a number to an address, within its network or without limit, or reduces it to its network.
+/// The `math` function: `address` adds an offset to the address, `network` selects the host at an
+/// offset within the network, and `mask` applies a prefix length.
 fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
     let wrong =
         || format!("has a template that cannot count {what} {by:?}; take a number such as +1");

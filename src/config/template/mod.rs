@@ -1,7 +1,7 @@
-//! Fills the templates in addresses, such as `{{ GetPrivateIP }}`, with the addresses of a machine.
-//! They have the functions of go-sockaddr and the syntax of Go's `text/template`.
+//! Expands the templates in addresses, such as `{{ GetPrivateIP }}`, with the addresses of a
+//! machine. They have the functions of go-sockaddr and the syntax of Go's `text/template`.
 //!
-//! Pure: the interfaces are an argument. An error is a phrase that follows the value. Of Go's
+//! Pure: the interfaces are an argument. An error completes the sentence "KEY = VALUE ...". Of Go's
 //! statements, pipelines and `range` are supported, but not variables, `if` and `with`.
 
 mod functions;
@@ -22,7 +22,7 @@ enum Value {
     Interfaces(Vec<Interface>),
 }
 
-/// Fills all templates in a text.
+/// Expands all templates in a string.
 ///
 /// # Errors
 /// What is wrong with a template. It is not an error if no interface matches: the template is then

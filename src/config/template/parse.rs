@@ -3,7 +3,7 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// The deepest nesting of `range` and parentheses. Chosen: people use one level.
+/// Maximum nesting of `range` and parentheses. Real templates use one level.
 const DEPTH_MAX: usize = 8;
 
 /// A part of a template.
@@ -25,7 +25,7 @@ pub(super) type Pipeline = Vec<Vec<Term>>;
 pub(super) enum Term {
     /// The name of a function.
     Word(String),
-    /// A text or a number.
+    /// A string or a number.
     Text(String),
     /// `.`
     Dot,
@@ -33,7 +33,7 @@ pub(super) enum Term {
     Inner(Pipeline),
 }
 
-/// Parses a text with templates.
+/// Parses a string with templates.
 pub(super) fn parse(text: &str) -> Result<Vec<Node>, String> {
     let mut open: Vec<(Pipeline, Vec<Node>)> = Vec::new();
     let mut nodes = Vec::new();
@@ -81,7 +81,7 @@ fn push_text(nodes: &mut Vec<Node>, text: &str, trim_start: bool, trim_end: bool
     }
 }
 
-/// Splits a text at the closing braces. Braces in quotes do not count.
+/// Splits a string at the closing braces. Braces in quotes do not count.
 fn cut_action(text: &str) -> Result<(&str, &str), String> {
     let mut quote = None;
     let mut is_escaped = false;
@@ -147,7 +147,7 @@ fn commands(chars: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Pipeline, S
     Ok(pipeline)
 }
 
-/// Parses a quoted text. The next character is its first quote.
+/// Parses a quoted string. The next character is its first quote.
 fn quoted(chars: &mut Peekable<Chars<'_>>) -> Result<String, String> {
     let quote = chars.next();
     let mut text = String::new();
