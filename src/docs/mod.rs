@@ -142,4 +142,6 @@ pub mod adr {
     pub mod adr_0021_one_table_of_peers {}
     #[doc = include_str!("adr/0022-keyring.md")]
     pub mod adr_0022_keyring {}
+    #[doc = include_str!("adr/0023-config-is-plain-data.md")]
+    pub mod adr_0023_config_is_plain_data {}
 }
