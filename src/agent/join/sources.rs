@@ -8,7 +8,7 @@ use super::SourceStatus;
 use super::lookup::Source;
 use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
-use crate::config::Config;
+use crate::config::{Config, JoinSource};
 use crate::datadir::Home;
 use crate::join::{self, Cost, Engine, Kind, Manner, SourceId};
 use crate::types::Address;
@@ -147,19 +147,19 @@ impl std::fmt::Display for Entry {
     }
 }
 
-/// Parses one value. As in Consul, everything that contains `provider=` is a query.
+/// Parses one entry. It may be invalid, because a program can change a loaded `Config`.
 fn parse(setting: &'static str, entry: &str) -> Result<Source, AgentError> {
     let fail = |reason: String| AgentError::Source {
         setting,
         entry: quorate_providers::redact(entry),
         reason,
     };
-    if entry.contains("provider=") {
-        let query = Query::parse(entry).map_err(|error| fail(error.to_string()))?;
-        return Ok(Source::Query(Box::new(query)));
+    match JoinSource::parse(entry).map_err(|error| fail(error.to_string()))? {
+        JoinSource::Address(address) => Ok(Source::Address(address)),
+        JoinSource::Query(text) => Query::parse(text)
+            .map(|query| Source::Query(Box::new(query)))
+            .map_err(|error| fail(error.to_string())),
     }
-    let address: Address = entry.parse().map_err(|error| fail(format!("{error}")))?;
-    Ok(Source::Address(address))
 }
 
 #[cfg(test)]
