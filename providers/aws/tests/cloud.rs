@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use reqwest::header::{DATE, HeaderMap};
 
@@ -18,6 +18,8 @@ pub(super) enum Play {
     Say(u16, String),
     /// The same, with this time in the `Date` header.
     SayAt(u16, String, SystemTime),
+    /// With status 200 and this body, after a delay.
+    Slow(Duration, String),
     /// Never.
     Hang,
     /// No connection.
@@ -178,6 +180,10 @@ impl Http for Cloud {
                     let date = httpdate::fmt_http_date(time).parse().unwrap();
                     let headers = HeaderMap::from_iter([(DATE, date)]);
                     Ok(reply(status, body, headers))
+                }
+                Play::Slow(delay, body) => {
+                    tokio::time::sleep(delay).await;
+                    Ok(reply(200, body, HeaderMap::new()))
                 }
                 Play::Hang => std::future::pending().await,
                 Play::Refuse => Err(HttpError::Connect {

@@ -1,8 +1,8 @@
 //! The metadata service of an instance, and credentials from such a service. The SDK's chain runs
 //! in a process of its own.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use aws_config::imds;
 use aws_config::provider_config::ProviderConfig;
@@ -12,11 +12,11 @@ use axum::routing::{MethodRouter, get, put};
 use tokio::net::TcpListener;
 
 use super::super::door::Door;
-use super::cloud::{Cloud, Play, good};
-use super::ec2::Fault;
-use super::process::{ask_in, ask_in_child, child_asks_by, signer};
+use super::cloud::{Cloud, Play, good, refusal};
+use super::process::{ask_in, ask_in_child, signer};
 use super::{THREE, three};
-use crate::{Environment, FakeClock, FakeDns, Io, Limits, Lookup, Query};
+use crate::tape::RuntimeClock;
+use crate::{Environment, FakeDns, Io, Limits, Lookup, Query, resolve};
 
 /// The credentials of an instance's role, in the format of the metadata service.
 const ROLE: &str = concat!(
@@ -166,56 +166,49 @@ async fn a_token_that_gets_lost_on_the_way_is_waited_for_once() {
     assert_eq!(paths, ["token", "region", "region"]);
 }
 
-/// Runs a lookup in this process's environment, with a clock that jumps over every pause.
-#[tokio::test]
+/// Reads three pages in simulated time. The first credentials expire at the third page, 19 s into
+/// a lookup that may take 30 s.
+#[tokio::test(start_paused = true)]
 #[ignore = "other tests run it in a process of its own"]
-async fn child_that_jumps() {
-    child_asks_by(Io::real().with_clock(FakeClock::default())).await;
+async fn child_whose_credentials_expire() {
+    let loads = AtomicU32::new(0);
+    let cloud = Cloud::new(move |asked| {
+        let slow = |seconds, body: &str| Play::Slow(Duration::from_secs(seconds), body.to_owned());
+        if asked.url.ends_with("/role") {
+            let id = format!("AKID{}", loads.fetch_add(1, Ordering::Relaxed));
+            // The response must take time: an immediate one would beat even a timeout of zero.
+            return slow(1, &ROLE.replace("AKIDROLE", &id));
+        }
+        match asked.field("NextToken") {
+            "" => slow(9, include_str!("../testdata/instances_1.xml")),
+            "token-1" => slow(9, include_str!("../testdata/instances_2.xml")),
+            _ if asked.signer() == "AKID0" => refusal(400, "ExpiredToken"),
+            _ => good(include_str!("../testdata/instances_3.xml")),
+        }
+    });
+    let io = Io::new(Environment::Process, FakeDns::default())
+        .with_http(cloud.clone())
+        .with_clock(RuntimeClock::start());
+    let query = Query::parse("provider=aws region=eu-west-1 tag_key=role tag_value=server");
+    let gaps = resolve(&query.unwrap(), &io)
+        .await
+        .map(|answer| answer.gaps);
+    println!("gaps {gaps:?} after {} s", io.clock().elapsed().as_secs());
+    println!("signed by {}", cloud.asked().last().unwrap().signer());
 }
 
 #[tokio::test]
 async fn credentials_are_loaded_again_however_late_in_the_lookup_they_end() {
-    let ec2 = three().await;
-    // The API refuses the first credentials after half of the lookup's time.
-    ec2.fail(
-        1,
-        Fault::Error {
-            status: 503,
-            code: "RequestLimitExceeded",
-            retry_after: Some(12),
-        },
-    );
-    // The first such refusal is explained by the clock, which differs from that of the simulated
-    // API.
-    ec2.fail(
-        2,
-        Fault::Error {
-            status: 400,
-            code: "ExpiredToken",
-            retry_after: None,
-        },
-    );
-    let times = Arc::new(AtomicU32::new(0));
-    let container = get(async move || {
-        let number = times.fetch_add(1, Ordering::Relaxed);
-        ROLE.replace("AKIDROLE", &format!("AKIDROLE{number}"))
-    });
-    let container = served(Router::new().route("/role", container)).await;
     let variables = [
-        ("AWS_ENDPOINT_URL_EC2", ec2.url()),
         (
             "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-            format!("{container}/role"),
+            "http://127.0.0.1/role",
         ),
-        ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
-        ("AWS_REGION", "eu-west-2".to_owned()),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
-    let all = variables
-        .iter()
-        .map(|(name, value)| (*name, value.as_str()));
-    let printed = ask_in("instance::child_that_jumps", &all.collect::<Vec<_>>()).await;
-    assert!(printed.contains("found 10.0.0.1"), "{printed}");
-    let requests = ec2.requests();
-    let signer = requests.last().unwrap().authorization();
-    assert!(signer.contains("Credential=AKIDROLE1/"), "{signer}");
+    let printed = ask_in("instance::child_whose_credentials_expire", &variables).await;
+    assert!(
+        printed.contains("gaps Ok([]) after 20 s\nsigned by AKID1"),
+        "{printed}"
+    );
 }

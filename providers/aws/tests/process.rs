@@ -19,12 +19,8 @@ async fn child() {
 }
 
 async fn child_asks() {
-    child_asks_by(Io::real()).await;
-}
-
-pub(super) async fn child_asks_by(io: Io) {
     let query = Query::parse("provider=aws tag_key=role tag_value=server").unwrap();
-    match resolve(&query, &io).await {
+    match resolve(&query, &Io::real()).await {
         Ok(answer) => println!("found {}", shown(&answer).join(" ")),
         Err(error) => println!("failed {error}"),
     }
