@@ -15,6 +15,19 @@ pub trait Http: fmt::Debug + Send + Sync {
     /// Sends a request and reads the whole reply. It stops as soon as the body is larger than the
     /// request allows. Dropping the future closes the connection.
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>>;
+
+    /// Like [`Http::send`], but the server's certificate must be valid for `server_name` instead of
+    /// the host of the URL. The default implementation returns an error and sends nothing.
+    #[expect(unused_variables, reason = "the names document the method")]
+    fn send_with_server_name<'a>(
+        &'a self,
+        request: Request,
+        server_name: &'a str,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        let why = "this HTTP client does not support it".to_owned();
+        let what = "the TLS server name";
+        Box::pin(std::future::ready(Err(HttpError::Route { what, why })))
+    }
 }
 
 /// A request. `Debug` does not show headers, body or query string.

@@ -7,12 +7,16 @@ use std::error::Error;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::header::HOST;
 use reqwest::redirect::Policy;
 use reqwest::{Client, NoProxy, Proxy, Response};
+use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 
+use super::BoxFuture;
 use super::http::{Http, HttpError, Reply, Request, Route};
-use super::{BoxFuture, tls};
+use super::tls::{self, Mode};
 
 /// The most routes whose connections are kept. Chosen: an agent has a handful of sources.
 const CLIENTS_MAX: usize = 16;
@@ -39,45 +43,72 @@ pub struct RealHttp {
 #[derive(Debug)]
 struct Kept {
     route: Route,
+    mode: Mode,
     client: Client,
     since: Instant,
 }
 
 impl Http for RealHttp {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        Box::pin(async move {
-            let client = self.client(&request.route)?;
-            let call = client
-                .request(request.method, request.url)
-                .headers(request.headers)
-                .body(request.body);
-            match call.send().await {
-                Ok(response) => read(response, request.body_bytes_max).await,
-                Err(error) if error.is_connect() || error.is_builder() => Err(HttpError::Connect {
-                    cause: causes(error),
-                }),
-                Err(error) => Err(HttpError::Broken {
-                    cause: causes(error),
-                }),
-            }
-        })
+        Box::pin(self.exchange(request, None))
+    }
+
+    fn send_with_server_name<'a>(
+        &'a self,
+        request: Request,
+        server_name: &'a str,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        Box::pin(self.exchange(request, Some(server_name)))
     }
 }
 
 impl RealHttp {
-    fn client(&self, route: &Route) -> Result<Client, HttpError> {
+    async fn exchange(
+        &self,
+        request: Request,
+        server_name: Option<&str>,
+    ) -> Result<Reply, HttpError> {
+        let mode = Mode::of(&request, server_name)?;
+        let client = self.client(&request.route, &mode)?;
+        let call = if let Some((_, name)) = sni_override(&request.route, &mode) {
+            let mut url = request.url.clone();
+            url.set_host(Some(name))
+                .map_err(|error| tls::wrong("the TLS server name", &error))?;
+            client
+                .request(request.method, url)
+                .header(HOST, request.url.authority())
+        } else {
+            client.request(request.method, request.url)
+        };
+        let call = call.headers(request.headers).body(request.body);
+        match call.send().await {
+            Ok(response) => read(response, request.body_bytes_max).await,
+            Err(error) if error.is_connect() || error.is_builder() => Err(HttpError::Connect {
+                cause: causes(error),
+            }),
+            Err(error) => Err(HttpError::Broken {
+                cause: causes(error),
+            }),
+        }
+    }
+
+    fn client(&self, route: &Route, mode: &Mode) -> Result<Client, HttpError> {
         // If another thread panicked, the list is still complete.
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         clients.retain(|kept| kept.since.elapsed() < CLIENT_LIFE);
-        if let Some(kept) = clients.iter().find(|kept| kept.route == *route) {
+        if let Some(kept) = clients
+            .iter()
+            .find(|kept| kept.route == *route && kept.mode == *mode)
+        {
             return Ok(kept.client.clone());
         }
-        let client = build(route)?;
+        let client = build(route, mode)?;
         if clients.len() >= CLIENTS_MAX {
             clients.remove(0);
         }
         clients.push(Kept {
             route: route.clone(),
+            mode: mode.clone(),
             client: client.clone(),
             since: Instant::now(),
         });
@@ -85,18 +116,52 @@ impl RealHttp {
     }
 }
 
-fn build(route: &Route) -> Result<Client, HttpError> {
-    let mut builder = Client::builder()
-        .tls_backend_preconfigured(tls::config(route)?)
+/// The real host, and the name to send in its place in the TLS handshake (SNI).
+///
+/// reqwest always sends the host of the URL, so the name goes into the URL and is resolved to the
+/// real host. That is impossible with a proxy, which would resolve the name itself.
+fn sni_override<'a>(route: &Route, mode: &'a Mode) -> Option<(FixedHost, &'a str)> {
+    match mode {
+        Mode::Renamed {
+            host,
+            name: ServerName::DnsName(name),
+        } if route.https_proxy.is_none() => {
+            Some((FixedHost(host.to_str().into_owned()), name.as_ref()))
+        }
+        _ => None,
+    }
+}
+
+/// Resolves every name to the addresses of one host.
+struct FixedHost(String);
+
+impl Resolve for FixedHost {
+    fn resolve(&self, _name: Name) -> Resolving {
+        // reqwest replaces port 0 with the port of the URL.
+        let lookup = tokio::net::lookup_host((self.0.clone(), 0));
+        Box::pin(async move {
+            let addresses: Addrs = Box::new(lookup.await?);
+            Ok(addresses)
+        })
+    }
+}
+
+fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
+    let mut config = tls::config(route, mode)?;
+    let mut builder = Client::builder();
+    if let Some((host, _)) = sni_override(route, mode) {
+        // HTTP/2 would send the host of the URL instead of the `Host` header.
+        config.alpn_protocols.retain(|protocol| protocol != b"h2");
+        builder = builder.dns_resolver(host);
+    }
+    builder = builder
+        .tls_backend_preconfigured(config)
         .redirect(Policy::none())
         .referer(false)
         .connect_timeout(CONNECT_MAX)
         .user_agent(concat!("quorate-providers/", env!("CARGO_PKG_VERSION")))
         .no_proxy();
-    let wrong = |what, error: reqwest::Error| HttpError::Route {
-        what,
-        why: causes(error),
-    };
+    let wrong = |what, error| tls::wrong(what, &causes(error));
     let except = || NoProxy::from_string(&route.no_proxy);
     if let Some(url) = &route.https_proxy {
         let proxy = Proxy::https(url).map_err(|error| wrong("the proxy", error))?;
@@ -158,7 +223,7 @@ mod tests {
     async fn the_systems_roots_are_read_again_after_some_minutes_and_not_for_each_call() {
         let (http, route) = (RealHttp::default(), Route::default());
         let built = || {
-            http.client(&route).unwrap();
+            http.client(&route, &Mode::Standard).unwrap();
             let clients = http.clients.lock().unwrap();
             assert_eq!(clients.len(), 1);
             clients[0].since

@@ -5,19 +5,66 @@
 
 use std::sync::Arc;
 
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use super::http::{HttpError, Route};
+use super::http::{HttpError, Request, Route};
+
+/// How a connection uses TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// No TLS, so the system's roots, which are slow to load, are not needed.
+    Plain,
+    /// Each certificate must be valid for the host to which the connection is made.
+    Standard,
+    /// The certificate of `host` must be valid for `name`. A proxy is still verified as usual.
+    Renamed {
+        host: ServerName<'static>,
+        name: ServerName<'static>,
+    },
+}
+
+impl Mode {
+    pub(super) fn of(request: &Request, server_name: Option<&str>) -> Result<Self, HttpError> {
+        let parse = |what, text: &str| {
+            let bare = text.trim_matches(['[', ']']).to_owned();
+            ServerName::try_from(bare).map_err(|error| wrong(what, &error))
+        };
+        Ok(match (request.url.scheme(), server_name) {
+            ("https", Some(name)) => Self::Renamed {
+                host: parse("the host", request.url.host_str().unwrap_or_default())?,
+                name: parse("the TLS server name", name)?,
+            },
+            // The connection to a proxy may use TLS even for an `http` URL.
+            ("http", _) if request.route.http_proxy.is_none() => Self::Plain,
+            _ => Self::Standard,
+        })
+    }
+}
 
 /// The TLS configuration for a route.
-pub(super) fn config(route: &Route) -> Result<ClientConfig, HttpError> {
+pub(super) fn config(route: &Route, mode: &Mode) -> Result<ClientConfig, HttpError> {
     let ring = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(ring)
+    let roots = match (route.roots_pem.as_deref(), mode) {
+        (None, Mode::Plain) => RootCertStore::empty(),
+        (pem, _) => roots(pem)?,
+    };
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))
         .with_safe_default_protocol_versions()
-        .map_err(|error| wrong("TLS", &error))?
-        .with_root_certificates(roots(route.roots_pem.as_deref())?);
+        .map_err(|error| wrong("TLS", &error))?;
+    let builder = if let Mode::Renamed { host, name } = mode.clone() {
+        let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), ring).build();
+        let inner = inner.map_err(|error| wrong("TLS", &error))?;
+        let verifier = Arc::new(RenamingVerifier { inner, host, name });
+        builder
+            .dangerous()
+            .with_custom_certificate_verifier(verifier)
+    } else {
+        builder.with_root_certificates(roots)
+    };
     let mut config = match &route.identity {
         None => builder.with_no_client_auth(),
         Some(identity) => {
@@ -61,7 +108,56 @@ fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
     Ok(all)
 }
 
-fn wrong(what: &'static str, why: &dyn ToString) -> HttpError {
+pub(super) fn wrong(what: &'static str, why: &dyn ToString) -> HttpError {
     let why = why.to_string();
     HttpError::Route { what, why }
+}
+
+/// The standard verifier, with the name replaced as [`Mode::Renamed`] describes.
+#[derive(Debug)]
+struct RenamingVerifier {
+    inner: Arc<WebPkiServerVerifier>,
+    host: ServerName<'static>,
+    name: ServerName<'static>,
+}
+
+impl ServerCertVerifier for RenamingVerifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let Self { inner, host, name } = self;
+        let name = if server_name == host {
+            name
+        } else {
+            server_name
+        };
+        inner.verify_server_cert(end_entity, intermediates, name, ocsp_response, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.inner.verify_tls12_signature(message, cert, dss)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.inner.verify_tls13_signature(message, cert, dss)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.inner.supported_verify_schemes()
+    }
 }

@@ -44,7 +44,7 @@ pub(super) struct Cluster {
     pub(super) certificate_authority_data: Option<String>,
     #[serde(default)]
     pub(super) insecure_skip_tls_verify: bool,
-    tls_server_name: Option<String>,
+    pub(super) tls_server_name: Option<String>,
     pub(super) proxy_url: Option<String>,
     pub(super) extensions: Option<Vec<Extension>>,
 }
@@ -197,7 +197,7 @@ pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String>
     };
     let mut clusters = file.clusters.into_iter().flatten();
     let cluster = clusters.find(|one| one.name == context.cluster);
-    let Some(NamedCluster { cluster, .. }) = cluster else {
+    let Some(NamedCluster { mut cluster, .. }) = cluster else {
         return Err(format!("has no cluster `{}`", context.cluster));
     };
     let user = match context.user.filter(|user| !user.is_empty()) {
@@ -209,7 +209,8 @@ pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String>
             user.user.unwrap_or_default()
         }
     };
-    refuse(&cluster, &user)?;
+    refuse(&user)?;
+    cluster.tls_server_name.take_if(|name| name.is_empty());
     Ok(Chosen {
         cluster,
         user,
@@ -217,9 +218,8 @@ pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String>
     })
 }
 
-fn refuse(cluster: &Cluster, user: &User) -> Result<(), String> {
+fn refuse(user: &User) -> Result<(), String> {
     let refused = [
-        (cluster.tls_server_name.is_some(), "tls-server-name"),
         (user.auth_provider.is_some(), "auth-provider"),
         (user.impersonated.is_some(), "as"),
     ];

@@ -15,7 +15,10 @@ use serde_json::Value;
 
 use super::kubeconfig::{self, Chosen, File, User};
 use super::{NAME, keys, plugin};
-use crate::{FileError, Identity, Kind, Lookup, Reply, ResolveError, Rest, Secret, judge_status};
+use crate::{
+    BoxFuture, FileError, Http, HttpError, Identity, Io, Kind, Lookup, Reply, Request,
+    ResolveError, Rest, Secret, judge_status,
+};
 
 /// The folder with the credentials of a pod's service account.
 pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -32,29 +35,44 @@ pub(super) struct Login {
     pub(super) token: Option<Secret>,
     password: Option<(String, Secret)>,
     namespace: Option<String>,
+    /// Replaces the lookup's [`Io`] if the kubeconfig has `tls-server-name`.
+    io: Option<Io>,
+}
+
+/// Sends every request with a fixed TLS server name.
+#[derive(Debug)]
+struct WithServerName(Io, String);
+
+impl Http for WithServerName {
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
+        self.0.http().send_with_server_name(request, &self.1)
+    }
 }
 
 /// Opens the API. Also returns the namespace for `namespace=own`.
-pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), ResolveError> {
-    let mut login = find(lookup).await?;
+pub(super) async fn open<'a>(
+    mut lookup: Lookup<'a>,
+    login: &'a mut Login,
+) -> Result<(Rest<'a>, &'a str), ResolveError> {
+    lookup.io = login.io.as_ref().unwrap_or(lookup.io);
     if let Some(token) = lookup.secret("token").await? {
         (login.token, login.identity, login.password) = (Some(token), None, None);
     }
     let mut rest = Rest::open(lookup, &login.server).await?.with_judge(judge);
     // Certificates in the query override those of the kubeconfig, and are set already.
-    if let Some(pem) = login.roots_pem.filter(|_| !is_given(lookup, "ca_file")) {
+    if let Some(pem) = login.roots_pem.take_if(|_| !is_given(lookup, "ca_file")) {
         rest = rest.trusting(pem);
     }
     let is_shown = !is_given(lookup, "client_cert_file");
-    if let Some(identity) = login.identity.filter(|_| is_shown) {
+    if let Some(identity) = login.identity.take_if(|_| is_shown) {
         rest = rest.showing(identity);
     }
-    rest = match (login.token, login.password) {
-        (Some(token), _) => rest.with_bearer(&token),
-        (None, Some((user, password))) => rest.with_basic(&user, &password),
+    rest = match (&login.token, &login.password) {
+        (Some(token), _) => rest.with_bearer(token),
+        (None, Some((user, password))) => rest.with_basic(user, password),
         (None, None) => rest,
     };
-    let namespace = login.namespace.unwrap_or_else(|| "default".to_owned());
+    let namespace = login.namespace.as_deref().unwrap_or("default");
     Ok((rest, namespace))
 }
 
@@ -71,7 +89,8 @@ fn judge(reply: &Reply) -> Option<Kind> {
     }
 }
 
-async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
+/// Finds the address and the credentials, in the order given at the top of this file.
+pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
     let environment = lookup.io.environment();
     if let Some(path) = lookup.query.value("kubeconfig") {
         return of_kubeconfig(lookup, &[PathBuf::from(path)]).await;
@@ -195,6 +214,10 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
     if let Some(exec) = &user.exec {
         plugin::run(lookup, exec, &cluster, &mut login).await?;
     }
+    login.io = cluster.tls_server_name.map(|name| {
+        let http = WithServerName(lookup.io.clone(), name);
+        lookup.io.clone().with_http(http)
+    });
     Ok(login)
 }
 

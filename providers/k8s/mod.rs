@@ -73,11 +73,12 @@ impl Provider for Kubernetes {
 }
 
 async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let (rest, own) = login::open(lookup).await?;
+    let mut login = login::find(lookup).await?;
+    let (rest, own) = login::open(lookup, &mut login).await?;
     let wanted = keys::Wanted::from_query(lookup.query);
     let list = List {
         operation: pods::OPERATION,
-        path: path("api/v1", lookup.query, &own, "pods"),
+        path: path("api/v1", lookup.query, own, "pods"),
         label_selector: lookup.query.value("label_selector").map(str::to_owned),
         field_selector: lookup.query.value("field_selector").map(str::to_owned),
     };
@@ -100,7 +101,8 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let (rest, own) = login::open(lookup).await?;
+    let mut login = login::find(lookup).await?;
+    let (rest, own) = login::open(lookup, &mut login).await?;
     let wanted = keys::Wanted::from_query(lookup.query);
     let service = lookup.query.value("service").unwrap_or_default();
     let of_service = format!("{}={service}", slices::SERVICE);
@@ -109,7 +111,7 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
         path: path(
             "apis/discovery.k8s.io/v1",
             lookup.query,
-            &own,
+            own,
             "endpointslices",
         ),
         label_selector: Some(match lookup.query.value("label_selector") {

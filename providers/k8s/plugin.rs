@@ -107,6 +107,7 @@ fn about_cluster(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
     let config = extensions.find(|one| one.name == CONFIG);
     let mut about = json!({
         "server": cluster.server,
+        "tls-server-name": cluster.tls_server_name,
         "insecure-skip-tls-verify": cluster.insecure_skip_tls_verify,
         "certificate-authority-data": roots_pem.map(|pem| BASE64_STANDARD.encode(pem)),
         "proxy-url": cluster.proxy_url,

@@ -211,6 +211,8 @@ async fn a_program_that_speaks_to_the_cluster_itself_gets_all_that_it_needs() {
           cluster:
             server: https://horse.example
             certificate-authority: ca.crt
+            tls-server-name: api.example
+            insecure-skip-tls-verify: true
             proxy-url: http://proxy.example
             extensions:
             - {name: other, extension: {}}
@@ -227,13 +229,21 @@ async fn a_program_that_speaks_to_the_cluster_itself_gets_all_that_it_needs() {
     let files = FakeFiles::default()
         .with("/k/config", config)
         .with("/k/ca.crt", "roots");
-    let more = "kubeconfig=/k/config proxy=http://proxy.example";
-    door.ask(more, ME, &files).await.unwrap();
+    let more = "kubeconfig=/k/config proxy=http://proxy.example ca_file=/k/ca.crt";
+    // An HTTP client that cannot verify the name must not get the token.
+    let error = door.ask(more, ME, &files).await.unwrap_err();
+    assert!(
+        format!("{error:?}").contains("TLS server name"),
+        "{error:?}"
+    );
+    assert!(door.asked.lock().unwrap().is_empty());
     let ran = door.ran.lock().unwrap().pop().unwrap();
     let told: Value = serde_json::from_str(&ran.environment["KUBERNETES_EXEC_INFO"]).unwrap();
     let wanted = json!({
         "server": "https://horse.example",
         "certificate-authority-data": "cm9vdHM=",
+        "tls-server-name": "api.example",
+        "insecure-skip-tls-verify": true,
         "proxy-url": "http://proxy.example",
         "config": {"audience": "a", "port": 7},
     });

@@ -4,6 +4,7 @@ mod credentials;
 mod endpoints;
 mod names;
 mod pods;
+mod server_name;
 
 use crate::tape::{Hostile, Take, Tape, dropped, fate, shown};
 use crate::{Kind, Query};
