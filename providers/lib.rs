@@ -202,7 +202,7 @@ impl Query {
         let tables = tables(providers);
         let pairs = point::read(text, &tables).map_err(QueryError::Grammar)?;
         Self::checked(pairs, &tables, providers)
-            .map_err(|error| point::veiled(text, error, &tables))
+            .map_err(|error| point::masked_error(text, error, &tables))
     }
 
     fn checked(

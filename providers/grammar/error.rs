@@ -200,11 +200,17 @@ impl GrammarError {
         &self.mistake
     }
 
-    /// The same error with another mistake, at the same position.
-    pub(crate) fn map(self, change: impl FnOnce(Mistake) -> Mistake) -> Self {
-        Self {
-            mistake: change(self.mistake),
-            ..self
+    /// Applies `change` to each name that the error quotes from the string.
+    pub(crate) fn map_names(mut self, change: impl Fn(&mut String)) -> Self {
+        match &mut self.mistake {
+            Mistake::MissingEquals { key, after } | Mistake::MissingValue { key, after } => {
+                change(key);
+                change(after);
+            }
+            Mistake::DuplicateKey { key } | Mistake::BadValue { key, .. } => change(key),
+            Mistake::BareEquals { after } | Mistake::BadKey { after, .. } => change(after),
+            Mistake::TooLong { .. } | Mistake::TooManyKeys => {}
         }
+        self
     }
 }

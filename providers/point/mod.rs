@@ -8,7 +8,7 @@ mod parts;
 #[cfg(test)]
 mod tests;
 
-use hide::{Tables, View, is_name};
+use hide::{Tables, is_name};
 
 use crate::grammar::{self, GrammarError, MASK, Pair, Pairs, Picture, Reading, visible};
 use crate::{Keys, QueryError};
@@ -23,8 +23,7 @@ type Table = (&'static str, Keys);
 pub(crate) fn read(text: &str, all: &[Table]) -> Result<Pairs, GrammarError> {
     let Reading { pairs, error } = grammar::read(text);
     if let Some(error) = error {
-        let tables = of_string(&pairs, all);
-        return Err(error.map(|mistake| tables.masked(&pairs, mistake)));
+        return Err(error.map_names(|name| mask_name(name, text, &pairs, all)));
     }
     let pairs = pairs.into_iter().map(|pair| (pair.key, pair.value));
     Ok(pairs.collect())
@@ -32,12 +31,12 @@ pub(crate) fn read(text: &str, all: &[Table]) -> Result<Pairs, GrammarError> {
 
 /// Whether the value of a provider's key must not be shown.
 pub(crate) fn is_secret(provider: &str, key: &str, all: &[Table]) -> bool {
-    of_provider(provider, all).view(key) == View::Secret
+    of_provider(provider, all).is_secret(key)
 }
 
 /// The value as it may be shown. If the provider is unknown, the key's name decides.
 pub(crate) fn value(provider: &str, key: &str, value: &str, all: &[Table]) -> String {
-    of_provider(provider, all).shown(key, value, false)
+    of_provider(provider, all).shown(key, value)
 }
 
 /// The value of a parsed query as it may be shown.
@@ -46,7 +45,7 @@ pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
         own: Some(keys),
         all: &[],
     };
-    tables.shown(key, value, true)
+    tables.shown(key, value)
 }
 
 /// Any text on one line, with a mask for everything that may be secret.
@@ -57,35 +56,30 @@ pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     shown.chars().map(visible).collect()
 }
 
-/// An error about a string, without the parts of the string that must not be shown.
-pub(crate) fn veiled(text: &str, error: QueryError, all: &[Table]) -> QueryError {
-    let Reading { pairs, .. } = grammar::read(text);
-    let tables = of_string(&pairs, all);
-    let hidden = || MASK.to_owned();
-    match error {
-        QueryError::UnknownProvider { name, valid } => QueryError::UnknownProvider {
-            name: Some(name)
-                .filter(|name| is_name(name))
-                .unwrap_or_else(hidden),
-            valid,
-        },
-        QueryError::UnknownKey {
-            provider,
-            key,
-            valid,
-        } => QueryError::UnknownKey {
-            provider,
-            key: tables.told_key(&pairs, &key).unwrap_or_else(hidden),
-            valid,
-        },
-        QueryError::Value { provider, key, why } => {
-            let pair = pairs.iter().find(|pair| pair.key == key);
-            let phrase = pair.map(|pair| tables.phrase(key, &pair.value, &why));
-            let why = phrase.unwrap_or(why);
-            QueryError::Value { provider, key, why }
-        }
-        other => other,
+/// Masks a key's name in an error, unless the key is known or the masked string shows it too.
+fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
+    let tables = of_string(pairs, all);
+    let shown = parts::replaced(text, &tables.masks(text, pairs), MASK);
+    let is_shown = parts::words(&shown).any(|word| word.is_key && word.text == name);
+    if !(name.is_empty() || is_shown || tables.is_known(name)) {
+        MASK.clone_into(name);
     }
+}
+
+/// An error about a string, without the parts of the string that must not be shown.
+pub(crate) fn masked_error(text: &str, mut error: QueryError, all: &[Table]) -> QueryError {
+    let Reading { pairs, .. } = grammar::read(text);
+    match &mut error {
+        QueryError::UnknownProvider { name, .. } if !is_name(name) => MASK.clone_into(name),
+        QueryError::UnknownKey { key, .. } => mask_name(key, text, &pairs, all),
+        QueryError::Value { key, why, .. } => {
+            if let Some(pair) = pairs.iter().find(|pair| pair.key == *key) {
+                *why = of_string(&pairs, all).phrase(key, &pair.value, why);
+            }
+        }
+        _ => {}
+    }
+    error
 }
 
 /// Draws a string with a caret under the mistake; `None` if something is missing.

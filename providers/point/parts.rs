@@ -9,7 +9,7 @@ use std::ops::Range;
 #[derive(Debug, Default)]
 pub(super) struct Urls {
     /// The range of each URL, from its `://` on.
-    pub(super) spans: Vec<Range<usize>>,
+    spans: Vec<Range<usize>>,
     /// The ranges of users, passwords, query values and fragments.
     pub(super) masks: Vec<Range<usize>>,
 }
@@ -32,6 +32,16 @@ impl Urls {
             urls.take(text, 0..text.len(), false);
         }
         urls
+    }
+
+    /// Whether a byte is inside a URL.
+    pub(super) fn contains(&self, at: usize) -> bool {
+        self.spans.iter().any(|span| span.contains(&at))
+    }
+
+    /// Whether a part of the range is inside a URL.
+    pub(super) fn overlap(&self, range: &Range<usize>) -> bool {
+        self.contains(range.start) || self.spans.iter().any(|span| range.contains(&span.start))
     }
 
     fn take(&mut self, text: &str, span: Range<usize>, has_scheme: bool) {
@@ -94,9 +104,8 @@ pub(super) fn behind_secret(
         }
         let word = text.get(start..at).unwrap_or_default();
         let is_sign = matches!(c, '=' | ':') || (c.is_whitespace() && word.starts_with('-'));
-        let is_in_url = urls.spans.iter().any(|span| span.contains(&at));
         let name = word.trim_start_matches('-').replace('-', "_");
-        if is_sign && !is_in_url && is_secret(&name) {
+        if is_sign && !urls.contains(at) && is_secret(&name) {
             return Some(at + c.len_utf8());
         }
         start = at + c.len_utf8();
@@ -131,24 +140,24 @@ pub(super) fn replaced(text: &str, masks: &[Range<usize>], mask: &str) -> String
     shown
 }
 
-/// A word without surrounding quotes.
-pub(super) fn unquoted(text: &str) -> &str {
-    let inner = text.strip_prefix('"').unwrap_or(text);
-    inner.strip_suffix('"').unwrap_or(inner)
+/// A run of characters between white space and equals signs.
+pub(super) struct Word<'a> {
+    /// The word without surrounding quotes.
+    pub(super) text: &'a str,
+    pub(super) at: Range<usize>,
+    /// Whether `=` follows.
+    pub(super) is_key: bool,
 }
 
-/// The ranges of the words, which are separated by spaces and equals signs.
-pub(super) fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
-    let is_gap = |c: char| c == '=' || c.is_whitespace();
-    text.split(is_gap)
-        .scan(0, |next, word| {
-            let start = *next;
-            // One separator follows the word.
-            let gap = text
-                .get(start + word.len()..)
-                .and_then(|rest| rest.chars().next());
-            *next = start + word.len() + gap.map_or(0, char::len_utf8);
-            Some(start..start + word.len())
-        })
-        .filter(|word| !word.is_empty())
+pub(super) fn words(text: &str) -> impl Iterator<Item = Word<'_>> {
+    let is_separator = |c: char| c == '=' || c.is_whitespace();
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        rest = rest.trim_start_matches(is_separator);
+        let (word, after) = rest.split_at(rest.find(is_separator).unwrap_or(rest.len()));
+        let at = text.len() - rest.len()..text.len() - after.len();
+        rest = after;
+        let (text, is_key) = (word.trim_matches('"'), after.trim_start().starts_with('='));
+        (!word.is_empty()).then_some(Word { text, at, is_key })
+    })
 }

@@ -70,8 +70,8 @@ fn a_mistake_is_pointed_at_and_secrets_are_masked() {
             "provider=cloud regoin=**** ****\n                           ^",
         ),
         (
-            "日本=1 api_tokn=日 x",
-            "日本=**** api_tokn=**** ****\n                        ^",
+            "日本=1 password=日 x",
+            "日本=**** password=**** ****\n                        ^",
         ),
         ("token_file=/a b", "token_file=**** ****\n                ^"),
     ];

@@ -120,7 +120,7 @@ fn a_text_of_an_unknown_provider_is_shown_without_its_values() {
     let rows = [
         (
             "provider=nobody a=b c=\"d e\"",
-            "provider=nobody a=**** c=****",
+            "provider=nobody a=**** ****=****",
         ),
         ("provider=nobody a=b c", "provider=nobody a=**** ****"),
         ("a=b", "a=****"),
@@ -132,6 +132,14 @@ fn a_text_of_an_unknown_provider_is_shown_without_its_values() {
 
 /// Strings with a secret, and their masked forms.
 const WITH_SECRETS: &[(&str, &str)] = &[
+    (
+        "provider=hetzner api_token=S3CRET tokenOTHERHALF=x",
+        "provider=hetzner api_token=**** ****=****",
+    ),
+    (
+        "provider=nobody api_token=S3CRET region=a tag_name=b",
+        "provider=nobody api_token=**** region=**** tag_name=****",
+    ),
     (
         "provider=http url=http://h/ bearer_tokn=S3CRET",
         "provider=http url=http://h/ bearer_tokn=****",
@@ -186,11 +194,11 @@ const WITH_SECRETS: &[(&str, &str)] = &[
     ),
     (
         "\"provider=http bearer_token=S3CRET\"",
-        "\"provider=http bearer_token=****",
+        "\"provider=**** bearer_token=****",
     ),
     (
         "provider=\"http bearer_token=S3CRET\" url=http://h/",
-        r#"provider="http bearer_token=****" ****=****"#,
+        r#"provider="http bearer_token=****" url=****"#,
     ),
     (
         "provider=static addrs=10.0.0.1 port=\"1 token=S3CRET\"",
