@@ -188,6 +188,26 @@ impl Error for ResolveError {
     }
 }
 
+/// An error, followed by its sources.
+pub(crate) fn chain<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
+}
+
+/// An error and its first sources on one line. Many errors quote their source, so repeated messages
+/// are left out.
+pub(crate) fn causes(error: &(dyn Error + 'static)) -> String {
+    const CAUSES_MAX: usize = 8;
+    let mut messages: Vec<String> = Vec::new();
+    for message in chain(error).take(CAUSES_MAX).map(ToString::to_string) {
+        if !messages.iter().any(|earlier| earlier.contains(&message)) {
+            messages.push(message);
+        }
+    }
+    messages.join(": ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

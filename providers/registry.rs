@@ -2,7 +2,9 @@
 
 use crate::grammar::MASK;
 use crate::provider::{Limits, Lookup, Pace, Provider};
-use crate::{Answer, Io, Kind, PROVIDERS, Query, QueryError, ResolveError, point, resolve, tables};
+use crate::{
+    Answer, Io, Kind, PROVIDERS, Query, QueryError, ResolveError, find, point, resolve, tables,
+};
 
 /// A set of providers with unique names. The functions in the crate's root use the providers of the
 /// build. Programs with their own providers use this type.
@@ -104,9 +106,4 @@ pub(crate) async fn resolve_among(
             error
         }
     })
-}
-
-fn find<'a>(name: &str, providers: &[&'a dyn Provider]) -> Option<&'a dyn Provider> {
-    let mut known = providers.iter().copied();
-    known.find(|provider| provider.name() == name)
 }

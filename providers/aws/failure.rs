@@ -6,11 +6,11 @@
 //! replies.
 
 use std::error::Error;
-use std::fmt::Write as _;
 
 use aws_sdk_ec2::config::http::HttpResponse;
 use aws_sdk_ec2::error::SdkError;
 
+use crate::error::{causes, chain};
 use crate::{HttpError, Kind, Reply, ResolveError, code, judge_status};
 
 use super::NAME;
@@ -20,9 +20,6 @@ pub(super) const NAME_OF_REQUEST: &str = "x-amzn-requestid";
 
 /// The name of the step before the first call.
 pub(super) const LOAD: &str = "load credentials";
-
-/// The most causes of an error that are listed.
-const CAUSES_MAX: usize = 8;
 
 /// The error for a reply that can be parsed, but is not what the API returns.
 pub(super) fn shape(operation: &'static str, what: &str) -> ResolveError {
@@ -35,7 +32,7 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
     operation: &'static str,
     error: &SdkError<E, HttpResponse>,
 ) -> ResolveError {
-    if let Some(own) = links(error).find_map(|link| link.downcast_ref::<ResolveError>()) {
+    if let Some(own) = chain(error).find_map(|link| link.downcast_ref::<ResolveError>()) {
         return own.clone();
     }
     let kind = match error {
@@ -54,7 +51,7 @@ pub(super) fn credentials(error: &(dyn Error + 'static), is_silent: bool) -> Res
         return failed(Kind::Timeout).with("hint", HOPS);
     }
     // A web identity or the role of a profile needs a server, which may be down.
-    if links(error).any(<dyn Error>::is::<HttpError>) {
+    if chain(error).any(<dyn Error>::is::<HttpError>) {
         return failed(Kind::Unavailable);
     }
     failed(Kind::Credentials)
@@ -134,33 +131,6 @@ fn of_code(code: &str) -> Option<Kind> {
         | "RequestTimeoutException" => Some(Kind::Unavailable),
         _ => None,
     }
-}
-
-/// An error and its causes, on one line.
-fn causes(error: &(dyn Error + 'static)) -> String {
-    let mut line = String::new();
-    for cause in links(error).take(CAUSES_MAX) {
-        let text = cause.to_string();
-        // Many errors repeat their cause.
-        if line.contains(&text) {
-            continue;
-        }
-        let colon = if line.is_empty() { "" } else { ": " };
-        // Writing to a string cannot fail.
-        if write!(line, "{colon}{text}").is_err() {
-            break;
-        }
-    }
-    line
-}
-
-fn links<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    let mut next = Some(error);
-    std::iter::from_fn(move || {
-        let cause = next?;
-        next = cause.source();
-        Some(cause)
-    })
 }
 
 #[cfg(test)]

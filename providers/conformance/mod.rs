@@ -41,7 +41,6 @@ mod tests;
 pub use bad::Bad;
 pub use sample::Sample;
 
-use std::error::Error;
 use std::fmt;
 
 use crate::keys::Keys;
@@ -140,11 +139,6 @@ pub async fn check(provider: &'static dyn Provider, sample: &Sample) -> Vec<Faul
 
 /// The complete text of an error with its causes, in `Display` and `Debug`.
 fn told(error: &ResolveError) -> String {
-    let mut text = format!("{error} {error:?}");
-    let mut next = error.source();
-    while let Some(cause) = next {
-        text = format!("{text} {cause} {cause:?}");
-        next = cause.source();
-    }
-    text
+    let causes = crate::error::chain(error).map(|cause| format!("{cause} {cause:?}"));
+    causes.collect::<Vec<_>>().join(" ")
 }

@@ -1,10 +1,7 @@
 //! The simulated server of a vendor, without a socket.
 
-use std::collections::VecDeque;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use reqwest::header::{HeaderMap, HeaderValue};
@@ -48,7 +45,6 @@ pub(super) enum Part {
 #[derive(Debug)]
 struct State {
     part: Part,
-    first: Mutex<VecDeque<Bad>>,
     pages: Vec<(String, String)>,
     before: Vec<(String, String)>,
     asked: AtomicUsize,
@@ -62,13 +58,8 @@ pub(super) struct Stage(Arc<State>);
 
 impl Stage {
     pub(super) fn new(sample: &Sample, part: Part) -> Self {
-        let first = match &part {
-            Part::First(all) => all.iter().copied().collect(),
-            _ => VecDeque::new(),
-        };
         Self(Arc::new(State {
             part,
-            first: Mutex::new(first),
             pages: sample.pages.clone(),
             before: sample.before.clone(),
             asked: AtomicUsize::new(0),
@@ -126,22 +117,20 @@ impl Stage {
         if number > REQUESTS_MAX {
             return None;
         }
-        let first = self.0.first.lock();
-        let first = first.unwrap_or_else(PoisonError::into_inner).pop_front();
-        match (&self.0.part, first) {
-            (Part::Always(bad), _) => bad.reply(request),
-            (_, Some(bad)) => bad.reply(request),
-            (Part::Good | Part::First(_), None) => {
+        match &self.0.part {
+            Part::Always(bad) => bad.reply(request),
+            Part::First(bad) if number < bad.len() => bad.get(number)?.reply(request),
+            Part::Good | Part::First(_) => {
                 let body = fitting(&self.0.pages, &target);
                 let none = || json(404, "{\"message\":\"the sample has no page for this\"}");
                 Some(Ok(body.map_or_else(none, |body| json(200, body))))
             }
-            (Part::Body(body), None) => Some(Ok(json(200, body))),
-            (Part::Numbered(body, next), None) => {
+            Part::Body(body) => Some(Ok(json(200, body))),
+            Part::Numbered(body, next) => {
                 let numbered = body.replace(next, &format!("{next}{number}"));
                 Some(Ok(json(200, &numbered)))
             }
-            (Part::Repeat, None) => Some(Ok(json(403, &repeated(request)))),
+            Part::Repeat => Some(Ok(json(403, &repeated(request)))),
         }
     }
 }
@@ -192,29 +181,12 @@ impl Http for Stage {
         Box::pin(async move {
             let _open = open;
             // Each request takes two polls, so that a lookup can be dropped in between.
-            Twice::default().await;
+            tokio::task::yield_now().await;
             match self.answer(&request) {
                 Some(reply) => reply,
                 None => std::future::pending().await,
             }
         })
-    }
-}
-
-/// A future that is ready at the second poll.
-#[derive(Debug, Default)]
-struct Twice(bool);
-
-impl Future for Twice {
-    type Output = ();
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        if self.0 {
-            return Poll::Ready(());
-        }
-        self.0 = true;
-        cx.waker().wake_by_ref();
-        Poll::Pending
     }
 }
 

@@ -3,7 +3,6 @@
 //! Connections are kept for each [`Route`], so that the pages of a lookup share one. It uses no
 //! settings from the environment, decompresses no replies, and follows no redirects.
 
-use std::error::Error;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -29,9 +28,6 @@ const CLIENT_LIFE: Duration = Duration::from_mins(5);
 /// Time limit for a connection including TLS. Chosen: a lost SYN packet can be repeated three
 /// times.
 const CONNECT_MAX: Duration = Duration::from_secs(8);
-
-/// The most causes of an error that are listed.
-const CAUSES_MAX: usize = 8;
 
 /// HTTP/1.1 and HTTP/2 over TCP and TLS.
 #[derive(Debug, Default)]
@@ -202,17 +198,7 @@ async fn read(mut response: Response, bytes_max: usize) -> Result<Reply, HttpErr
 
 /// The causes of an error, on one line, without the URL, which may contain a secret.
 fn causes(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let mut texts: Vec<String> = Vec::new();
-    let mut next: Option<&(dyn Error + 'static)> = Some(&error);
-    while let Some(cause) = next.filter(|_| texts.len() < CAUSES_MAX) {
-        let text = cause.to_string();
-        if !texts.iter().any(|told| told.contains(&text)) {
-            texts.push(text);
-        }
-        next = cause.source();
-    }
-    texts.join(": ")
+    crate::error::causes(&error.without_url())
 }
 
 #[cfg(test)]

@@ -39,12 +39,6 @@ pub(super) struct Cache {
 }
 
 /// The content of a file.
-#[derive(Debug)]
-pub(super) struct Kept {
-    pub(super) contacts: Vec<Contact>,
-    pub(super) since: SystemTime,
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 struct Form {
     version: u32,
@@ -69,8 +63,8 @@ impl Cache {
         Self { folder }
     }
 
-    /// The last answer of a query; `None` if there is no valid file.
-    pub(super) async fn load(&self, query: &Query) -> Option<Kept> {
+    /// The last answer of a query and its time; `None` if there is no valid file.
+    pub(super) async fn load(&self, query: &Query) -> Option<(Vec<Contact>, SystemTime)> {
         let (path, text) = (self.path(query), query.to_string());
         let read = tokio::task::spawn_blocking(move || read(&path));
         let form = read.await.ok().flatten()?;
@@ -81,7 +75,7 @@ impl Cache {
         let contacts: Option<Vec<Contact>> = form.contacts.into_iter().map(contact).collect();
         let mut contacts = contacts?;
         contacts.sort_unstable();
-        Some(Kept { contacts, since })
+        Some((contacts, since))
     }
 
     /// Stores an answer, and replaces the previous one.

@@ -53,7 +53,6 @@ use crate::{Io, Limits, Query, Registry};
 use crate::Retry;
 
 use self::cache::Cache;
-use self::source::Source;
 
 /// How many updates may wait for a slow reader. Beyond it, the lookups wait.
 const UPDATES_MAX: usize = 16;
@@ -140,8 +139,8 @@ impl Watch {
         let (sender, receiver) = mpsc::channel(UPDATES_MAX);
         let mut tasks = JoinSet::new();
         for (index, query) in self.queries.into_iter().enumerate() {
-            let source = Source::new(index, query, self.shared.clone());
-            tasks.spawn(source.run(sender.clone()));
+            let state = Update::new(index, query);
+            tasks.spawn(source::run(state, self.shared.clone(), sender.clone()));
         }
         Changes {
             receiver,

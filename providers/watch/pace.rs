@@ -22,15 +22,6 @@ const PAUSE_PART: Duration = Duration::from_secs(10);
 /// do not all return at once. The range of that random time is at least this long.
 const SPREAD_MIN: Duration = Duration::from_secs(10);
 
-/// The result of a lookup.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Ended<'a> {
-    /// An answer, complete or not.
-    Answered(&'a Answer),
-    /// An error.
-    Failed(&'a ResolveError),
-}
-
 /// Limits for the interval of a query.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
@@ -43,16 +34,12 @@ pub(super) struct Bounds {
 /// The pause until the next lookup; `None` if no further one is needed. `failures` is the number of
 /// consecutive lookups without a complete answer, including this one.
 pub(super) fn pause(
-    ended: Ended<'_>,
+    outcome: Result<&Answer, &ResolveError>,
     failures: u32,
     bounds: Bounds,
     chance: f64,
 ) -> Option<Duration> {
-    let next = usual(ended, failures, bounds.refresh, chance);
-    next.map(|pause| pause.max(bounds.least))
-}
-
-fn usual(ended: Ended<'_>, failures: u32, refresh: Duration, chance: f64) -> Option<Duration> {
+    let Bounds { least, refresh } = bounds;
     let chance = chance.clamp(0.0, 1.0);
     let again = |first, retry| match retry {
         Retry::Never => None,
@@ -62,20 +49,21 @@ fn usual(ended: Ended<'_>, failures: u32, refresh: Duration, chance: f64) -> Opt
         }
         Retry::After(time) => Some(time + spread(time, failures).mul_f64(chance)),
     };
-    match ended {
-        Ended::Failed(error) => again(PAUSE_FIRST, error.retry()),
-        Ended::Answered(answer) if answer.is_complete() => {
+    let next = match outcome {
+        Err(error) => again(PAUSE_FIRST, error.retry()),
+        Ok(answer) if answer.is_complete() => {
             let stays = answer.fresh_for.unwrap_or(refresh);
             let interval = stays.max(REFRESH_MIN).min(refresh);
             Some(interval.mul_f64(1.0 + chance / 4.0))
         }
-        Ended::Answered(answer) => {
+        Ok(answer) => {
             let retries = answer.gaps.iter().map(|gap| gap.error.retry());
             let pauses = retries.map(|retry| again(PAUSE_PART, retry));
             // A part that was refused for good is requested again together with the others.
             Some(pauses.flatten().max().unwrap_or(refresh))
         }
-    }
+    };
+    next.map(|pause| pause.max(least))
 }
 
 fn doubled(first: Duration, failures: u32) -> Duration {
@@ -115,7 +103,7 @@ mod tests {
                 fresh_for: ttl.map(Duration::from_secs),
                 ..Answer::default()
             };
-            let found = pause(Ended::Answered(&answer), 0, REFRESH, chance);
+            let found = pause(Ok(&answer), 0, REFRESH, chance);
             assert_eq!(secs(found), Some(wanted), "{ttl:?} {chance}");
         }
     }
@@ -133,7 +121,7 @@ mod tests {
             (wait, 1, 1.0, Some(75.0)),
         ];
         for (error, failures, chance, wanted) in rows {
-            let found = pause(Ended::Failed(&error), failures, REFRESH, chance);
+            let found = pause(Err(&error), failures, REFRESH, chance);
             assert_eq!(secs(found), wanted, "{error} {failures} {chance}");
         }
     }
@@ -150,13 +138,13 @@ mod tests {
             ..Answer::default()
         };
         let (busy, wrong) = (error(Kind::Unavailable), error(Kind::Query));
-        for (ended, wanted) in [
-            (Ended::Answered(&soon), Some(60.0)),
-            (Ended::Answered(&Answer::default()), Some(300.0)),
-            (Ended::Failed(&busy), Some(60.0)),
-            (Ended::Failed(&wrong), None),
+        for (outcome, wanted) in [
+            (Ok(&soon), Some(60.0)),
+            (Ok(&Answer::default()), Some(300.0)),
+            (Err(&busy), Some(60.0)),
+            (Err(&wrong), None),
         ] {
-            assert_eq!(secs(pause(ended, 1, bounds, 0.0)), wanted, "{ended:?}");
+            assert_eq!(secs(pause(outcome, 1, bounds, 0.0)), wanted, "{outcome:?}");
         }
     }
 
@@ -171,7 +159,7 @@ mod tests {
             gaps: vec![gap],
             ..Answer::default()
         };
-        let found = pause(Ended::Answered(&answer), 1, REFRESH, 1.0);
+        let found = pause(Ok(&answer), 1, REFRESH, 1.0);
         assert_eq!(secs(found), Some(10.0));
     }
 }

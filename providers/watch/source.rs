@@ -1,164 +1,79 @@
 //! One query of a watch: looks it up, compares, reports changes, and waits.
 
-use std::mem;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::sync::mpsc::Sender;
 
-use super::pace::{self, Bounds, Ended};
+use super::pace::{self, Bounds};
 use super::update::{merged, missing_in};
-use super::{CacheError, Shared, Update};
-use crate::{Answer, Contact, Gap, Kind, Query, ResolveError};
+use super::{Shared, Update};
+use crate::{Answer, Gap, ResolveError};
 
-/// The state of one query.
-#[derive(Debug)]
-pub(super) struct Source {
-    index: usize,
-    query: Query,
-    shared: Shared,
-    contacts: Vec<Contact>,
-    gaps: Vec<Gap>,
-    error: Option<ResolveError>,
-    since: Option<SystemTime>,
-    cache_error: Option<CacheError>,
-    is_cached: bool,
-    /// Consecutive lookups without a complete answer.
-    failures: u32,
-    /// Whether nothing has been reported yet.
-    is_silent: bool,
+/// Runs until the query fails permanently or the receiver is dropped.
+pub(super) async fn run(mut state: Update, shared: Shared, sender: Sender<Update>) {
+    let Shared { registry, io, .. } = &shared;
+    let bounds = Bounds {
+        least: registry.pace(&state.query).interval,
+        refresh: shared.refresh,
+    };
+    let mut reported: Option<Update> = None;
+    let mut failures = 0;
+    // A cached answer takes the place of the first lookup, and a real lookup follows at once.
+    let mut cached = match &shared.cache {
+        Some(cache) => cache.load(&state.query).await,
+        None => None,
+    };
+    while !sender.is_closed() {
+        let delay = if let Some((contacts, since)) = cached.take() {
+            (state.contacts, state.since, state.is_cached) = (contacts, Some(since), true);
+            Some(Duration::ZERO)
+        } else {
+            let outcome = registry.resolve(&state.query, io, &shared.limits).await;
+            let is_complete = outcome.as_ref().is_ok_and(Answer::is_complete);
+            failures = if is_complete { 0 } else { failures + 1 };
+            let delay = pace::pause(outcome.as_ref(), failures, bounds, io.clock().chance());
+            match outcome {
+                Ok(answer) => apply(&mut state, answer, &shared).await,
+                Err(error) => (state.error, state.gaps) = (Some(error), Vec::new()),
+            }
+            delay
+        };
+        if reported.as_ref().map(compared) != Some(compared(&state)) {
+            let before = reported.replace(state.clone());
+            let before = before.map(|update| update.contacts).unwrap_or_default();
+            let update = Update {
+                added: missing_in(&state.contacts, &before),
+                removed: missing_in(&before, &state.contacts),
+                next: delay.map(|delay| io.clock().now() + delay),
+                ..state.clone()
+            };
+            if sender.send(update).await.is_err() {
+                return;
+            }
+        }
+        let Some(delay) = delay else { return };
+        io.clock().sleep(delay).await;
+    }
 }
 
-/// The part of the state that is compared between lookups. The reader is not notified while it
-/// stays equal.
-type Face = (Vec<Contact>, Vec<(String, Kind)>, Option<Kind>, bool);
-
-impl Source {
-    pub(super) const fn new(index: usize, query: Query, shared: Shared) -> Self {
-        Self {
-            index,
-            query,
-            shared,
-            contacts: Vec::new(),
-            gaps: Vec::new(),
-            error: None,
-            since: None,
-            cache_error: None,
-            is_cached: false,
-            failures: 0,
-            is_silent: true,
-        }
+/// Records an answer. Only a complete answer removes contacts and is cached.
+async fn apply(state: &mut Update, answer: Answer, shared: &Shared) {
+    (state.error, state.is_cached, state.gaps) = (None, false, answer.gaps);
+    if !state.gaps.is_empty() {
+        state.contacts = merged(answer.contacts, &state.contacts);
+        return;
     }
-
-    /// Runs until the query is refused for good or the reader is gone.
-    pub(super) async fn run(mut self, sender: Sender<Update>) {
-        self.is_silent = !self.load().await;
-        if self.is_cached && !self.tell(&sender, Vec::new(), None).await {
-            return;
-        }
-        loop {
-            let before = self.face();
-            let contacts_before = self.contacts.clone();
-            let next = self.ask().await;
-            let is_changed = mem::take(&mut self.is_silent) || self.face() != before;
-            if is_changed && !self.tell(&sender, contacts_before, next).await {
-                return;
-            }
-            let Some(pause) = next else { return };
-            self.shared.io.clock().sleep(pause).await;
-            if sender.is_closed() {
-                return;
-            }
-        }
+    let now = shared.io.clock().now();
+    (state.contacts, state.since) = (answer.contacts, Some(now));
+    if let Some(cache) = &shared.cache {
+        state.cache_error = cache.store(&state.query, now, &state.contacts).await.err();
     }
+}
 
-    /// Reads the stored answer; returns whether there was one.
-    async fn load(&mut self) -> bool {
-        let Some(cache) = self.shared.cache.clone() else {
-            return false;
-        };
-        let Some(kept) = cache.load(&self.query).await else {
-            return false;
-        };
-        (self.contacts, self.since) = (kept.contacts, Some(kept.since));
-        self.is_cached = true;
-        true
-    }
-
-    /// Looks the query up once, and returns the pause until the next time.
-    async fn ask(&mut self) -> Option<Duration> {
-        let shared = self.shared.clone();
-        let outcome = shared
-            .registry
-            .resolve(&self.query, &shared.io, &shared.limits)
-            .await;
-        let is_complete = outcome.as_ref().is_ok_and(Answer::is_complete);
-        self.failures = if is_complete { 0 } else { self.failures + 1 };
-        let ended = match &outcome {
-            Ok(answer) => Ended::Answered(answer),
-            Err(error) => Ended::Failed(error),
-        };
-        let chance = shared.io.clock().chance();
-        let bounds = Bounds {
-            least: shared.registry.pace(&self.query).interval,
-            refresh: shared.refresh,
-        };
-        let pause = pace::pause(ended, self.failures, bounds, chance);
-        match outcome {
-            Ok(answer) => self.take_in(answer).await,
-            Err(error) => {
-                self.error = Some(error);
-                self.gaps.clear();
-            }
-        }
-        pause
-    }
-
-    async fn take_in(&mut self, answer: Answer) {
-        let is_complete = answer.is_complete();
-        (self.error, self.is_cached) = (None, false);
-        self.gaps = answer.gaps;
-        if !is_complete {
-            self.contacts = merged(answer.contacts, &self.contacts);
-            return;
-        }
-        let now = self.shared.io.clock().now();
-        (self.contacts, self.since) = (answer.contacts, Some(now));
-        if let Some(cache) = self.shared.cache.clone() {
-            let kept = cache.store(&self.query, now, &self.contacts).await;
-            self.cache_error = kept.err();
-        }
-    }
-
-    fn face(&self) -> Face {
-        let part = |gap: &Gap| (gap.part.clone(), gap.error.kind());
-        let gaps = self.gaps.iter().map(part).collect();
-        let error = self.error.as_ref().map(ResolveError::kind);
-        (self.contacts.clone(), gaps, error, self.is_cached)
-    }
-
-    /// Sends an update. Returns whether the reader still exists.
-    async fn tell(
-        &self,
-        sender: &Sender<Update>,
-        before: Vec<Contact>,
-        next: Option<Duration>,
-    ) -> bool {
-        let now = self.shared.io.clock().now();
-        // After the stored answer was reported, a lookup follows at once.
-        let next = next.or_else(|| self.error.is_none().then_some(Duration::ZERO));
-        let update = Update {
-            source: self.index,
-            query: self.query.clone(),
-            added: missing_in(&self.contacts, &before),
-            removed: missing_in(&before, &self.contacts),
-            contacts: self.contacts.clone(),
-            gaps: self.gaps.clone(),
-            since: self.since,
-            error: self.error.clone(),
-            next: next.map(|pause| now + pause),
-            cache_error: self.cache_error.clone(),
-            is_cached: self.is_cached,
-        };
-        sender.send(update).await.is_ok()
-    }
+/// The part of the state whose change causes an update.
+fn compared(state: &Update) -> impl PartialEq {
+    let part = |gap: &Gap| (gap.part.clone(), gap.error.kind());
+    let gaps: Vec<_> = state.gaps.iter().map(part).collect();
+    let error = state.error.as_ref().map(ResolveError::kind);
+    (&state.contacts, gaps, error, state.is_cached)
 }

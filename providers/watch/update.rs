@@ -40,6 +40,23 @@ pub struct Update {
 }
 
 impl Update {
+    /// The state before the first lookup.
+    pub(super) const fn new(source: usize, query: Query) -> Self {
+        Self {
+            source,
+            query,
+            contacts: Vec::new(),
+            gaps: Vec::new(),
+            added: Vec::new(),
+            removed: Vec::new(),
+            since: None,
+            error: None,
+            next: None,
+            cache_error: None,
+            is_cached: false,
+        }
+    }
+
     /// Whether some contacts may be outdated: they come from the stored answer, or the last lookup
     /// gave no complete answer. [`Update::since`] says how old they are.
     pub const fn is_old(&self) -> bool {
