@@ -2,21 +2,19 @@
 //! calls.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use axum::extract::{Query as Parameters, State};
-use axum::http::{HeaderMap, Method, StatusCode};
-use axum::response::{IntoResponse as _, Response};
-use axum::{Json, Router, routing};
+use reqwest::header::{HeaderMap, RETRY_AFTER};
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 use crate::watch::Watch;
 use crate::{
-    About, Address, BoxFuture, Environment, FakeDns, HTTP_KEYS, Instance, Io, Key, Keys, Kind,
-    Lookup, Provider, RealHttp, Registry, Request, ResolveError, Rest, Seen,
+    About, Address, BoxFuture, Clock, Environment, FakeDns, Http, HttpError, Instance, Io, Keys,
+    Kind, Lookup, Provider, Registry, Reply, Request, ResolveError, Rest, Seen,
 };
 
 /// The number of agents. Each has an instance in the list.
@@ -50,8 +48,7 @@ impl Provider for Fleet {
     }
 
     fn keys(&self) -> Keys {
-        const KEYS: &[Key] = &[Key::filled("agent", "who asks")];
-        &[KEYS, HTTP_KEYS]
+        &[]
     }
 
     fn read<'a>(
@@ -61,12 +58,7 @@ impl Provider for Fleet {
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
             let rest = Rest::open(lookup, "https://api.example").await?;
-            let agent = lookup.query.value("agent").unwrap_or_default();
-            let list: List = rest
-                .get("list", "list")
-                .query("agent", agent)
-                .json()
-                .await?;
+            let list: List = rest.get("list", "list").json().await?;
             for ip in list.instances {
                 seen.add(Instance::from_call("list").with_address(Address::of(ip)));
             }
@@ -92,11 +84,6 @@ struct Api {
     served: usize,
     throttled: usize,
     calls: BTreeMap<u32, usize>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Asker {
-    agent: u32,
 }
 
 /// How the API reacts to a call.
@@ -134,51 +121,76 @@ fn instances() -> Vec<IpAddr> {
         .collect()
 }
 
-async fn list(State(api): State<Arc<Mutex<Api>>>, asker: Parameters<Asker>) -> Response {
-    let does = judge(&mut api.lock().unwrap(), asker.agent);
-    let refuse = |status, seconds: &'static str| (status, [("retry-after", seconds)]);
-    let mut list = List {
-        instances: instances(),
-        failed_zones: Vec::new(),
-    };
-    match does {
-        Does::Throttle => refuse(StatusCode::TOO_MANY_REQUESTS, "1").into_response(),
-        Does::Busy => refuse(StatusCode::SERVICE_UNAVAILABLE, "3").into_response(),
-        Does::Hang => std::future::pending().await,
-        Does::FailAZone => {
-            list.instances.truncate(100);
-            list.failed_zones.push("b".to_owned());
-            Json(list).into_response()
-        }
-        Does::Answer => Json(list).into_response(),
+/// The network and the clock of one agent, in simulated time.
+#[derive(Debug, Clone)]
+struct Machine {
+    number: u32,
+    api: Arc<Mutex<Api>>,
+    start: Instant,
+}
+
+impl Http for Machine {
+    fn send(&self, _request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
+        let mut list = List {
+            instances: instances(),
+            failed_zones: Vec::new(),
+        };
+        let retry_after = |seconds: u16| HeaderMap::from_iter([(RETRY_AFTER, seconds.into())]);
+        let (status, headers) = match judge(&mut self.api.lock().unwrap(), self.number) {
+            Does::Throttle => (429, retry_after(1)),
+            Does::Busy => (503, retry_after(3)),
+            Does::Hang => return Box::pin(std::future::pending()),
+            Does::FailAZone => {
+                list.instances.truncate(100);
+                list.failed_zones.push("b".to_owned());
+                (200, HeaderMap::new())
+            }
+            Does::Answer => (200, HeaderMap::new()),
+        };
+        let body = if status == 200 {
+            serde_json::to_vec(&list).unwrap()
+        } else {
+            Vec::new()
+        };
+        Box::pin(std::future::ready(Ok(Reply {
+            status,
+            headers,
+            body,
+        })))
     }
 }
 
-/// An [`Io`] for one agent. It is used once before the start, because loading the root certificates
-/// takes time: in reality each agent does that on its own machine, and here 200 would do it on one.
-async fn doors(url: &str) -> Io {
-    let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(RealHttp::default());
-    let warm = Request {
-        method: Method::GET,
-        url: format!("{url}/warm").parse().unwrap(),
-        headers: HeaderMap::new(),
-        body: Vec::new(),
-        body_bytes_max: 1_000,
-        route: Arc::default(),
-    };
-    assert_eq!(io.http().send(warm).await.unwrap().status, 404);
-    io
+impl Clock for Machine {
+    fn now(&self) -> SystemTime {
+        UNIX_EPOCH + self.elapsed()
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.start.elapsed()
+    }
+
+    fn sleep(&self, pause: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(tokio::time::sleep(pause))
+    }
+
+    /// Pseudo-random, so that every run is the same.
+    fn chance(&self) -> f64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let bits = hasher.hash_one((self.number, self.elapsed()));
+        f64::from(u16::try_from(bits % 1_001).unwrap()) / 1_000.0
+    }
 }
 
-/// Ends when the agent knows all others.
-async fn agent(number: u32, url: String, io: Io, start: Instant) -> Duration {
-    let registry = Registry::empty().with(&Fleet);
+/// Returns when the agent knows all others.
+async fn agent(number: u32, api: Arc<Mutex<Api>>, start: Instant) -> Duration {
+    let machine = Machine { number, api, start };
     // The agents start evenly within one second.
-    io.clock()
-        .sleep(Duration::from_millis(u64::from(number * 5)))
-        .await;
-    let text = format!("provider=fleet agent={number} endpoint={url}");
-    let query = registry.parse(&text).unwrap();
+    machine.sleep(Duration::from_millis(5) * number).await;
+    let io = Io::new(Environment::fixed([]), FakeDns::default())
+        .with_http(machine.clone())
+        .with_clock(machine);
+    let registry = Registry::empty().with(&Fleet);
+    let query = registry.parse("provider=fleet").unwrap();
     let mut watch = Watch::new(io)
         .with_registry(registry)
         .with_query(query)
@@ -191,7 +203,7 @@ async fn agent(number: u32, url: String, io: Io, start: Instant) -> Duration {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn two_hundred_agents_at_an_api_of_twenty_calls_a_second_all_know_all_within_a_minute() {
     let api = Arc::new(Mutex::new(Api {
         tokens: RATE,
@@ -200,25 +212,13 @@ async fn two_hundred_agents_at_an_api_of_twenty_calls_a_second_all_know_all_with
         throttled: 0,
         calls: BTreeMap::new(),
     }));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let router = Router::new()
-        .route("/list", routing::get(list))
-        .with_state(Arc::clone(&api));
-    let server = tokio::spawn(async move { axum::serve(listener, router).await });
-    let mut ios = Vec::new();
-    for _agent in 0..AGENTS {
-        ios.push(doors(&url).await);
-    }
     let start = Instant::now();
-    let agents = (0..AGENTS).zip(ios);
-    let agents = agents.map(|(number, io)| tokio::spawn(agent(number, url.clone(), io, start)));
+    let agents = (0..AGENTS).map(|number| tokio::spawn(agent(number, Arc::clone(&api), start)));
     let agents: Vec<_> = agents.collect();
     let mut times = Vec::new();
     for agent in agents {
         times.push(agent.await.unwrap());
     }
-    server.abort();
     times.sort_unstable();
     let api = api.lock().unwrap();
     let calls: Vec<usize> = api.calls.values().copied().collect();
