@@ -28,7 +28,7 @@ pub(crate) enum Entry {
         labels: BTreeMap<String, Scalar>,
     },
     /// One machine with its attributes.
-    Thing {
+    Machine {
         /// A host with an optional port.
         address: String,
         /// The port. It overrides one in `address`.
@@ -95,7 +95,7 @@ pub(crate) fn instances(list: Vec<Entry>, call: &'static str) -> Result<Vec<Inst
                     found.push(one);
                 }
             }
-            Entry::Thing {
+            Entry::Machine {
                 address,
                 port,
                 id,

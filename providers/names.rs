@@ -96,7 +96,7 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
         ..Contact::new(Host::Ip(ip))
     };
     answer.contacts = known.ips.into_iter().map(of).collect();
-    answer.settle();
+    answer.sort_and_dedup();
     Ok(answer)
 }
 

@@ -76,19 +76,19 @@ impl AddressPolicy {
         if let Some(why) = &instance.dropped {
             return Fate::Dropped(why.clone());
         }
-        let near: Vec<&Address> = instance
+        let allowed: Vec<&Address> = instance
             .addresses
             .iter()
-            .filter(|address| self.is_near(address) && !is_nobodys(&address.host))
+            .filter(|address| self.is_in_network(address) && !is_unusable(&address.host))
             .collect();
-        if near.is_empty() && self.network.is_some() && !instance.addresses.is_empty() {
+        if allowed.is_empty() && self.network.is_some() && !instance.addresses.is_empty() {
             return Fate::Dropped("has no address in the network".to_owned());
         }
         let chosen: Vec<&Address> = if self.order.is_empty() {
-            near
+            allowed
         } else {
             let of = |kind: &AddressKind| {
-                let same = near.iter().filter(|address| address.kind == Some(*kind));
+                let same = allowed.iter().filter(|address| address.kind == Some(*kind));
                 same.copied().collect::<Vec<_>>()
             };
             let mut lists = self.order.iter().map(of);
@@ -103,7 +103,7 @@ impl AddressPolicy {
 
     /// Whether `network=` allows an address. Without that key, all except those of secondary
     /// interfaces are allowed.
-    fn is_near(&self, address: &Address) -> bool {
+    fn is_in_network(&self, address: &Address) -> bool {
         match (&self.network, &address.host) {
             (None, _) => !address.is_spare,
             (Some(Network::Named(name)), _) => address.networks.contains(name),
@@ -116,7 +116,7 @@ impl AddressPolicy {
     /// vendor reports an invalid address.
     fn without(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
-        if let Some(host) = hosts.find(|host| is_nobodys(host)) {
+        if let Some(host) = hosts.find(|host| is_unusable(host)) {
             return Fate::Unreachable(format!("says {host}, which is no host's address"));
         }
         if self.order.is_empty() || instance.addresses.is_empty() {
@@ -144,7 +144,7 @@ impl AddressPolicy {
 
 /// Whether the address cannot belong to any machine, such as 0.0.0.0, which leads back to the
 /// caller.
-fn is_nobodys(host: &Host) -> bool {
+fn is_unusable(host: &Host) -> bool {
     match host {
         Host::Ip(ip) => {
             ip.is_unspecified() || ip.is_multicast() || *ip == IpAddr::V4(Ipv4Addr::BROADCAST)

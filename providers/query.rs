@@ -159,7 +159,7 @@ impl Query {
                 return Err(QueryError::GoneProvider { name, instead });
             }
             let known: Vec<&'static str> = tables.iter().map(|(known, _)| *known).collect();
-            let valid = meant(&name, &known);
+            let valid = suggestions(&name, &known);
             return Err(QueryError::UnknownProvider { name, valid });
         };
         check_keys(provider, keys, &values)?;
@@ -172,7 +172,7 @@ impl Query {
 }
 
 /// Other common names for what a provider finds.
-const ALSO: &[(&str, &str)] = &[
+const ALIASES: &[(&str, &str)] = &[
     ("do", "digitalocean"),
     ("ec2", "aws"),
     ("gcp", "gce"),
@@ -187,7 +187,7 @@ const ALSO: &[(&str, &str)] = &[
 
 /// The providers of go-discover, of which this build may lack some. A name in this list is never
 /// taken for a misspelling of another provider.
-const FOREIGN: &[&str] = &[
+const GO_DISCOVER: &[&str] = &[
     "aliyun",
     "aws",
     "azure",
@@ -204,11 +204,11 @@ const FOREIGN: &[&str] = &[
 ];
 
 /// The providers that may be meant by an unknown name; all of them, if none is similar.
-fn meant(name: &str, known: &[&'static str]) -> Vec<&'static str> {
-    let also = ALSO.iter().find(|(other, _)| *other == name);
+fn suggestions(name: &str, known: &[&'static str]) -> Vec<&'static str> {
+    let also = ALIASES.iter().find(|(other, _)| *other == name);
     match also.map(|(_, own)| *own) {
         Some(own) if known.contains(&own) => vec![own],
-        None if !FOREIGN.contains(&name) => nearest(name, known),
+        None if !GO_DISCOVER.contains(&name) => nearest(name, known),
         _ => known.to_vec(),
     }
 }

@@ -25,7 +25,7 @@ pub(crate) async fn run(
                 .with("instances so far", &seen.instances.len().to_string()),
         ),
     };
-    settle(choose(provider, &policy, seen), failure)
+    finish(choose(provider, &policy, seen), failure)
 }
 
 /// Chooses the addresses of each instance.
@@ -55,8 +55,8 @@ fn choose(provider: &dyn Provider, policy: &AddressPolicy, seen: Seen) -> Answer
 }
 
 /// Returns what was found before an error as a partial answer, if that is allowed.
-fn settle(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, ResolveError> {
-    answer.settle();
+fn finish(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, ResolveError> {
+    answer.sort_and_dedup();
     if let Some(error) = failure {
         // If a reply does not have the form of the API, nothing from it is trusted. After any other
         // error, the parts that were read before are valid.

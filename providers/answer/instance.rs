@@ -13,7 +13,7 @@ use crate::grammar::Shown;
 
 /// The longest text about an instance in an explanation, in characters. Chosen: Amazon and Azure
 /// have ids of 200.
-const TOLD_CHARS_MAX: usize = 300;
+const LABEL_CHARS_MAX: usize = 300;
 
 /// One machine, pod, task, record or line, as the vendor described it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -214,7 +214,7 @@ const fn is_private(ip: IpAddr) -> bool {
 
 /// Shortens a text, which may come from the vendor, to one line of an explanation.
 pub(super) fn shown(text: &str) -> String {
-    Shown::new(text, TOLD_CHARS_MAX).to_string()
+    Shown::new(text, LABEL_CHARS_MAX).to_string()
 }
 
 /// The results of a lookup so far. The provider adds to them.

@@ -121,7 +121,7 @@ impl Answer {
     }
 
     /// Sorts the contacts, and removes duplicates of host and port.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn sort_and_dedup(&mut self) {
         self.contacts.sort_unstable();
         self.contacts
             .dedup_by(|a, b| (&a.host, a.port) == (&b.host, b.port));
@@ -150,7 +150,7 @@ mod tests {
             ],
             ..Answer::default()
         };
-        answer.settle();
+        answer.sort_and_dedup();
         let shown: Vec<String> = answer.contacts.iter().map(Contact::to_string).collect();
         assert_eq!(shown, ["10.0.0.9", "10.0.0.10", "10.0.0.10:8301"]);
     }

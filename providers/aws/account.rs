@@ -14,10 +14,10 @@ use tokio::time::timeout;
 
 use crate::{Environment, Kind, Lookup, ResolveError};
 
-use super::door::Door;
-use super::failure::{self, HOPS, LOAD};
+use super::failure::{self, HOP_LIMIT_HINT, LOAD};
 use super::settings::{Role, Settings};
-use super::{NAME, home, role};
+use super::transport::Transport;
+use super::{NAME, default_region, role};
 
 /// The SDK's credential chain gets the remaining time divided by this number, because the metadata
 /// service may not answer.
@@ -31,17 +31,17 @@ fn behavior() -> BehaviorVersion {
 /// Regions and credentials for one lookup.
 #[derive(Debug)]
 pub(super) struct Account {
-    door: Door,
+    transport: Transport,
     shared: SdkConfig,
     regions: Vec<String>,
     /// Where the region came from; `None` if it is in the query.
     origin: Option<&'static str>,
     role: Option<Role>,
-    kept: Mutex<Kept>,
+    current: Mutex<Current>,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Current {
     credentials: Credentials,
     is_renewed: bool,
 }
@@ -52,32 +52,32 @@ impl Account {
         settings: &Settings,
         lookup: Lookup<'_>,
     ) -> Result<Self, ResolveError> {
-        let door = Door::open(lookup);
+        let transport = Transport::open(lookup);
         let pair = key_pair(lookup).await?;
         let config = ProviderConfig::without_region()
             .with_behavior_version(Some(behavior()))
-            .with_http_client(door.chain());
+            .with_http_client(transport.chain());
         let (mut regions, mut origin) = (settings.regions.clone(), None);
         if regions.is_empty() {
-            let (region, found_in) = home::find(&door, &config).await?;
+            let (region, found_in) = default_region::find(&transport, &config).await?;
             regions.push(region);
             origin = Some(found_in);
         }
         let first = regions.first().map_or("", String::as_str);
         let shared = match lookup.io.environment() {
-            Environment::Process => from_process(&door, &config, first, pair).await?,
+            Environment::Process => from_process(&transport, &config, first, pair).await?,
             Environment::Fixed(_) => from_variables(lookup.io.environment(), first, pair),
         };
         let role = settings.role.clone();
-        let credentials = credentials(&door, &shared, &regions, role.as_ref()).await?;
+        let credentials = credentials(&transport, &shared, &regions, role.as_ref()).await?;
         let is_renewed = false;
         Ok(Self {
-            door,
+            transport,
             shared,
             regions,
             origin,
             role,
-            kept: Mutex::new(Kept {
+            current: Mutex::new(Current {
                 credentials,
                 is_renewed,
             }),
@@ -94,8 +94,8 @@ impl Account {
         self.origin
     }
 
-    pub(super) const fn door(&self) -> &Door {
-        &self.door
+    pub(super) const fn transport(&self) -> &Transport {
+        &self.transport
     }
 
     /// The SDK's configuration, for its clients.
@@ -104,7 +104,7 @@ impl Account {
     }
 
     pub(super) async fn credentials(&self) -> Credentials {
-        self.kept.lock().await.credentials.clone()
+        self.current.lock().await.credentials.clone()
     }
 
     /// Loads new credentials after some were refused; `None` if there are no others, or they were
@@ -120,13 +120,14 @@ impl Account {
             (one.access_key_id(), one.session_token())
                 == (refused.access_key_id(), refused.session_token())
         };
-        let mut kept = self.kept.lock().await;
-        if !kept.is_renewed {
-            kept.is_renewed = true;
+        let mut current = self.current.lock().await;
+        if !current.is_renewed {
+            current.is_renewed = true;
             let role = self.role.as_ref();
-            kept.credentials = credentials(&self.door, &self.shared, &self.regions, role).await?;
+            current.credentials =
+                credentials(&self.transport, &self.shared, &self.regions, role).await?;
         }
-        Ok(Some(kept.credentials.clone()).filter(|one| !is_refused(one)))
+        Ok(Some(current.credentials.clone()).filter(|one| !is_refused(one)))
     }
 }
 
@@ -144,16 +145,16 @@ async fn key_pair(lookup: Lookup<'_>) -> Result<Option<Credentials>, ResolveErro
 /// The SDK's configuration from the environment of the process. If credentials are given, the SDK's
 /// chain is not used.
 async fn from_process(
-    door: &Door,
+    transport: &Transport,
     config: &ProviderConfig,
     region: &str,
     pair: Option<Credentials>,
 ) -> Result<SdkConfig, ResolveError> {
     let region = Region::new(region.to_owned());
     let mut loader = aws_config::defaults(behavior())
-        .http_client(door.chain())
+        .http_client(transport.chain())
         .region(region.clone());
-    let has = |name| door.lookup().io.environment().value(name).is_some();
+    let has = |name| transport.lookup().io.environment().value(name).is_some();
     let has_pair = has("AWS_ACCESS_KEY_ID") && has("AWS_SECRET_ACCESS_KEY");
     if let Some(pair) = pair {
         loader = loader.credentials_provider(pair);
@@ -164,10 +165,10 @@ async fn from_process(
         let provider = WebIdentityTokenCredentialsProvider::builder().configure(&config);
         loader = loader.credentials_provider(provider.build());
     }
-    let found = timeout(door.left() / SHARE, loader.load()).await;
+    let found = timeout(transport.left() / SHARE, loader.load()).await;
     found.map_err(|_elapsed| {
         let error = ResolveError::new(Kind::Timeout, NAME, LOAD);
-        error.with("hint", HOPS)
+        error.with("hint", HOP_LIMIT_HINT)
     })
 }
 
@@ -194,7 +195,7 @@ fn from_variables(variables: &Environment, region: &str, pair: Option<Credential
 
 /// The credentials for the calls: those of the role, if the query has one.
 async fn credentials(
-    door: &Door,
+    transport: &Transport,
     shared: &SdkConfig,
     regions: &[String],
     role: Option<&Role>,
@@ -205,14 +206,14 @@ async fn credentials(
             "neither the query nor the environment has a key pair",
         ));
     };
-    let own = timeout(door.left() / SHARE, provider.provide_credentials()).await;
+    let own = timeout(transport.left() / SHARE, provider.provide_credentials()).await;
     let own = own.map_err(|_elapsed| {
         let error = ResolveError::new(Kind::Timeout, NAME, LOAD);
-        error.with("hint", HOPS)
+        error.with("hint", HOP_LIMIT_HINT)
     })?;
-    let own = own.map_err(|error| failure::credentials(&error, door.is_silent()))?;
+    let own = own.map_err(|error| failure::credentials(&error, transport.has_timed_out()))?;
     match (role, regions.first()) {
-        (Some(role), Some(region)) => role::assume(door, shared, role, region, own).await,
+        (Some(role), Some(region)) => role::assume(transport, shared, role, region, own).await,
         _ => Ok(own),
     }
 }

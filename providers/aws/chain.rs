@@ -24,7 +24,7 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::{HttpError, Reply, Request, ResolveError, options};
 
-use super::door::{Door, Signed, to_sdk};
+use super::transport::{Signed, Transport, to_sdk};
 
 /// The largest reply. A workload identity token has 2 KiB.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -51,14 +51,14 @@ const ONLY_WITH_TOKEN: &str = "AWS_EC2_METADATA_V1_DISABLED";
 /// Sends each request once.
 #[derive(Debug, Clone)]
 pub(super) struct Chain {
-    door: Door,
+    transport: Transport,
     time: Duration,
 }
 
 impl Chain {
-    pub(super) const fn new(door: Door) -> Self {
+    pub(super) const fn new(transport: Transport) -> Self {
         Self {
-            door,
+            transport,
             time: TIME_DEFAULT,
         }
     }
@@ -72,28 +72,28 @@ impl Chain {
         {
             request.headers.remove(TOKEN);
         }
-        let variables = self.door.lookup().io.environment();
+        let variables = self.transport.lookup().io.environment();
         let is_strict = variables.value(ONLY_WITH_TOKEN);
         let is_strict = is_strict.is_some_and(|text| text.eq_ignore_ascii_case("true"));
         if request.url.path() != TOKEN_PATH || is_strict {
             let outcome = self.once(request).await;
-            let is_silent = match &outcome {
+            let has_timed_out = match &outcome {
                 // The instance requires a token, and the reply with the token was lost.
-                Ok(reply) => reply.status == 401 && self.door.lacks_token(),
+                Ok(reply) => reply.status == 401 && self.transport.lacks_token(),
                 Err(error) => error.is_timeout(),
             };
-            if is_silent {
-                self.door.note_silence();
+            if has_timed_out {
+                self.transport.note_timeout();
             }
             return to_sdk(outcome?).map_err(internal);
         }
-        if !self.door.lacks_token() {
+        if !self.transport.lacks_token() {
             match self.once(request).await {
                 Ok(reply) if !matches!(reply.status, 403..=405) => {
                     return to_sdk(reply).map_err(internal);
                 }
                 Err(error) if !error.is_timeout() => return Err(error),
-                Ok(_) | Err(_) => self.door.note_lack_of_token(),
+                Ok(_) | Err(_) => self.transport.note_lack_of_token(),
             }
         }
         to_sdk(no_token()).map_err(internal)
@@ -106,9 +106,9 @@ impl Chain {
             headers,
             body,
         } = request;
-        let lookup = self.door.lookup();
+        let lookup = self.transport.lookup();
         let mut route = options::route(lookup).await.map_err(internal)?;
-        if is_near(&url) {
+        if is_local(&url) {
             (route.https_proxy, route.http_proxy) = (None, None);
         }
         let sent = lookup.io.http().send(Request {
@@ -119,7 +119,7 @@ impl Chain {
             body_bytes_max: BODY_BYTES_MAX,
             route: Arc::new(route),
         });
-        let time = self.time.min(self.door.left());
+        let time = self.time.min(self.transport.left());
         match tokio::time::timeout(time, sent).await {
             Err(elapsed) => Err(ConnectorError::timeout(elapsed.into())),
             Ok(Err(error)) => Err(failed(error)),
@@ -146,12 +146,12 @@ fn no_token() -> Reply {
 }
 
 fn failed(error: HttpError) -> ConnectorError {
-    let is_passing = matches!(
+    let is_transient = matches!(
         error,
         HttpError::Connect { .. } | HttpError::Broken { .. } | HttpError::Cut { .. }
     );
     let error = BoxError::from(error);
-    if is_passing {
+    if is_transient {
         ConnectorError::io(error)
     } else {
         ConnectorError::user(error)
@@ -159,7 +159,7 @@ fn failed(error: HttpError) -> ConnectorError {
 }
 
 /// Whether a host is on this machine or its link, as metadata services are.
-fn is_near(url: &Url) -> bool {
+fn is_local(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let host = host.trim_start_matches('[').trim_end_matches(']');
     match host.parse() {
@@ -212,7 +212,7 @@ mod tests {
             ("http://[2001:db8::1]/", false),
         ];
         for (url, wanted) in rows {
-            assert_eq!(is_near(&Url::parse(url).unwrap()), wanted, "{url}");
+            assert_eq!(is_local(&Url::parse(url).unwrap()), wanted, "{url}");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::{Io, Reply};
 
 /// The smallest clock skew that can explain a refused signature. The value is that of Amazon's
 /// libraries.
-const APART: Duration = Duration::from_mins(4);
+const SKEW_MIN: Duration = Duration::from_mins(4);
 
 /// The difference between Amazon's clock and the machine's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,8 +48,8 @@ impl Clock {
             return;
         };
         let (signed, own) = (self.now(), self.io.clock().now());
-        let apart = date.duration_since(signed);
-        if apart.unwrap_or_else(|error| error.duration()) <= APART {
+        let skew = date.duration_since(signed);
+        if skew.unwrap_or_else(|error| error.duration()) <= SKEW_MIN {
             return;
         }
         let offset = match date.duration_since(own) {

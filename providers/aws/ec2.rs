@@ -26,7 +26,7 @@ const PAGE_SIZE: i32 = 1_000;
 
 /// Adds the instances of all pages.
 pub(super) async fn read(part: Part<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let pages_max = part.door.lookup().limits.pages;
+    let pages_max = part.transport.lookup().limits.pages;
     let mut credentials = part.account.credentials().await;
     let mut client = client(&part, &credentials);
     let mut tokens = HashSet::new();
@@ -73,22 +73,22 @@ async fn page(
         let sent = Box::pin(call.clone().send());
         async { sent.await.map_err(|error| failure::call(OPERATION, &error)) }
     };
-    part.door.in_time(ask).await
+    part.transport.retry_on_skew(ask).await
 }
 
-/// The SDK's client. It does not repeat calls, because [`super::door`] does.
+/// The SDK's client. It does not repeat calls, because [`super::transport`] does.
 fn client(part: &Part<'_>, credentials: &Credentials) -> Client {
     let shared = part.account.shared();
     let mut builder = config::Builder::from(shared)
         .region(Region::new(part.region.to_owned()))
         .credentials_provider(credentials.clone())
-        .http_client(part.door.calls(OPERATION))
-        .time_source(part.door.clock().clone())
+        .http_client(part.transport.calls(OPERATION))
+        .time_source(part.transport.clock().clone())
         .retry_config(RetryConfig::disabled())
         .timeout_config(TimeoutConfig::disabled())
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
         .interceptor(EndsWith("</DescribeInstancesResponse>"));
-    let environment = part.door.lookup().io.environment();
+    let environment = part.transport.lookup().io.environment();
     if let Some(endpoint) = &part.settings.endpoint {
         builder = builder.endpoint_url(endpoint);
     } else if let Environment::Fixed(_) = environment {

@@ -16,7 +16,7 @@ use crate::{HttpError, Kind, Reply, ResolveError, code, judge_status};
 use super::NAME;
 
 /// The header with the request's id, for Amazon's support.
-pub(super) const NAME_OF_REQUEST: &str = "x-amzn-requestid";
+pub(super) const REQUEST_ID_HEADER: &str = "x-amzn-requestid";
 
 /// The name of the step before the first call.
 pub(super) const LOAD: &str = "load credentials";
@@ -45,10 +45,10 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
 
 /// The error for a credential chain that found nothing: either no source has credentials, or a
 /// source did not answer.
-pub(super) fn credentials(error: &(dyn Error + 'static), is_silent: bool) -> ResolveError {
+pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) -> ResolveError {
     let failed = |kind| ResolveError::new(kind, NAME, LOAD).with("cause", &causes(error));
-    if is_silent {
-        return failed(Kind::Timeout).with("hint", HOPS);
+    if has_timed_out {
+        return failed(Kind::Timeout).with("hint", HOP_LIMIT_HINT);
     }
     // A web identity or the role of a profile needs a server, which may be down.
     if chain(error).any(<dyn Error>::is::<HttpError>) {
@@ -58,7 +58,7 @@ pub(super) fn credentials(error: &(dyn Error + 'static), is_silent: bool) -> Res
 }
 
 /// What to do if the metadata service does not answer.
-pub(super) const HOPS: &str = "in a container the instance's metadata needs a hop limit of 2: \
+pub(super) const HOP_LIMIT_HINT: &str = "in a container the instance's metadata needs a hop limit of 2: \
      aws ec2 modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2";
 
 /// The kind of error in a reply. Amazon's code takes precedence over the status.

@@ -22,12 +22,11 @@
 mod account;
 mod chain;
 mod clock;
-mod door;
+mod default_region;
 mod ec2;
 mod ecs;
 mod failure;
 mod guard;
-mod home;
 mod instances;
 mod keys;
 mod regions;
@@ -36,6 +35,7 @@ mod settings;
 mod task;
 #[cfg(test)]
 mod tests;
+mod transport;
 
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Provider, Query, QueryError,

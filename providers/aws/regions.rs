@@ -9,8 +9,8 @@ use futures_util::stream::FuturesUnordered;
 use crate::{Kind, ResolveError, Seen};
 
 use super::account::Account;
-use super::door::Door;
 use super::settings::{Service, Settings};
+use super::transport::Transport;
 use super::{ec2, ecs};
 
 /// How many tenths of the remaining time each of several regions gets. A region must time out
@@ -23,7 +23,7 @@ pub(super) struct Part<'a> {
     pub(super) account: &'a Account,
     pub(super) settings: &'a Settings,
     pub(super) region: &'a str,
-    pub(super) door: Door,
+    pub(super) transport: Transport,
 }
 
 /// Adds the instances or tasks of each region.
@@ -32,19 +32,19 @@ pub(super) async fn read(
     settings: &Settings,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
-    let door = account.door();
-    let part = |region, door| Part {
+    let transport = account.transport();
+    let part = |region, transport| Part {
         account,
         settings,
         region,
-        door,
+        transport,
     };
     if let [only] = account.regions() {
-        return one(part(only, door.clone()), seen).await;
+        return one(part(only, transport.clone()), seen).await;
     }
-    let time = door.left() / 10 * TENTHS;
+    let time = transport.left() / 10 * TENTHS;
     let of = |region| {
-        let part = part(region, door.within(time));
+        let part = part(region, transport.within(time));
         async move {
             let mut found = Seen::default();
             let outcome = one(part, &mut found).await;

@@ -12,31 +12,31 @@ use aws_sdk_sts::{Client, config};
 
 use crate::{Environment, ResolveError};
 
-use super::door::Door;
 use super::failure;
 use super::guard::EndsWith;
 use super::settings::Role;
+use super::transport::Transport;
 
 const OPERATION: &str = "AssumeRole";
 
 /// Returns the role's credentials. The original ones only sign this call.
 pub(super) async fn assume(
-    door: &Door,
+    transport: &Transport,
     shared: &SdkConfig,
     role: &Role,
     region: &str,
-    asker: Credentials,
+    source: Credentials,
 ) -> Result<Credentials, ResolveError> {
     let mut builder = config::Builder::from(shared)
         .region(Region::new(region.to_owned()))
-        .credentials_provider(SharedCredentialsProvider::new(asker))
-        .http_client(door.calls(OPERATION))
-        .time_source(door.clock().clone())
+        .credentials_provider(SharedCredentialsProvider::new(source))
+        .http_client(transport.calls(OPERATION))
+        .time_source(transport.clock().clone())
         .retry_config(RetryConfig::disabled())
         .timeout_config(TimeoutConfig::disabled())
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
         .interceptor(EndsWith("</AssumeRoleResponse>"));
-    let environment = door.lookup().io.environment();
+    let environment = transport.lookup().io.environment();
     if let Environment::Fixed(_) = environment {
         builder.set_endpoint_url(
             environment
@@ -53,7 +53,7 @@ pub(super) async fn assume(
         let sent = Box::pin(call.clone().send());
         async { sent.await.map_err(|error| failure::call(OPERATION, &error)) }
     };
-    let reply = door.in_time(ask).await;
+    let reply = transport.retry_on_skew(ask).await;
     let reply = reply.map_err(|error| error.with("role", &role.arn))?;
     let found = reply
         .credentials()

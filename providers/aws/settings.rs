@@ -132,8 +132,8 @@ fn check_pair(query: &Query) -> Result<(), QueryError> {
 
 fn role(query: &Query) -> Result<Option<Role>, QueryError> {
     let Some(arn) = query.value("role_arn") else {
-        let mut lonely = ["external_id", "session_name"].into_iter();
-        return match lonely.find(|key| query.value(key).is_some()) {
+        let mut dependent = ["external_id", "session_name"].into_iter();
+        return match dependent.find(|key| query.value(key).is_some()) {
             Some(key) => Err(wrong(key, "needs `role_arn`")),
             None => Ok(None),
         };

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::{Kind, ResolveError};
 
-use super::door::Door;
+use super::transport::Transport;
 
 /// The variable that ECS sets in every container.
 const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
@@ -25,12 +25,12 @@ struct Task {
 }
 
 /// The region of the task; `None` outside of ECS.
-pub(super) async fn region(door: &Door) -> Result<Option<String>, ResolveError> {
-    let Some(base) = door.lookup().io.environment().value(VARIABLE) else {
+pub(super) async fn region(transport: &Transport) -> Result<Option<String>, ResolveError> {
+    let Some(base) = transport.lookup().io.environment().value(VARIABLE) else {
         return Ok(None);
     };
-    let rest = door.rest(&base).await?.direct();
-    let rest = rest.within(door.left() / SHARE);
+    let rest = transport.rest(&base).await?.direct();
+    let rest = rest.within(transport.left() / SHARE);
     let task: Task = rest.get(OPERATION, "task").json().await?;
     let region = task.arn.split(':').nth(3).unwrap_or_default();
     let is_region = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';

@@ -2,8 +2,8 @@
 
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
-use super::stage::{LIMITS, Part, Stage};
-use super::{Fault, Subject, told};
+use super::server::{Behavior, FakeServer, LIMITS};
+use super::{Fault, Subject, full_text};
 use crate::{HttpError, Kind, Reply, Request};
 
 /// A bad reply.
@@ -163,15 +163,15 @@ const SLACK: std::time::Duration = std::time::Duration::from_mins(1);
 pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for bad in Bad::ALL {
-        let stage = Stage::new(subject.sample, Part::Always(bad));
-        let lookup = subject.ask(&subject.text, &stage, LIMITS);
+        let server = FakeServer::new(subject.sample, Behavior::Always(bad));
+        let lookup = subject.ask(&subject.text, &server, LIMITS);
         let Ok(outcome) = tokio::time::timeout(LIMITS.deadline + SLACK, lookup).await else {
             let rule = "a lookup ends at its deadline";
             faults.push(Fault::new(rule, format!("{bad:?}")));
             continue;
         };
-        if stage.asked() == 0 {
-            let seen = outcome.map_or_else(|error| told(&error), |_answer| String::new());
+        if server.asked() == 0 {
+            let seen = outcome.map_or_else(|error| full_text(&error), |_answer| String::new());
             let rule = "a lookup asks the endpoint through the door for HTTP";
             faults.push(Fault::new(rule, seen));
             return faults;

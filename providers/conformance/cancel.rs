@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
-use super::stage::{LIMITS, Part, Stage};
+use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject};
 
 /// More polls than a lookup of two pages needs.
@@ -20,9 +20,9 @@ pub(super) async fn check(subject: &Subject<'_>) -> Option<Fault> {
     };
     let tasks_before = tasks();
     for polls in 1..POLLS_MAX {
-        let stage = Stage::new(subject.sample, Part::Good);
-        let is_over = dropped_after(polls, subject, &stage).await;
-        let open = stage.open();
+        let server = FakeServer::new(subject.sample, Behavior::Good);
+        let is_over = dropped_after(polls, subject, &server).await;
+        let open = server.open();
         if open > 0 {
             let seen = format!("after {polls} polls, {open} requests");
             return Some(Fault::new(rule, seen));
@@ -42,8 +42,8 @@ pub(super) async fn check(subject: &Subject<'_>) -> Option<Fault> {
 }
 
 /// Whether the lookup ended before it was dropped.
-async fn dropped_after(polls: usize, subject: &Subject<'_>, stage: &Stage) -> bool {
-    let mut lookup = pin!(subject.ask(&subject.text, stage, LIMITS));
+async fn dropped_after(polls: usize, subject: &Subject<'_>, server: &FakeServer) -> bool {
+    let mut lookup = pin!(subject.ask(&subject.text, server, LIMITS));
     let mut polled = 0;
     poll_fn(|context| {
         polled += 1;

@@ -33,7 +33,7 @@ mod sample;
 #[cfg(test)]
 mod samples;
 mod secrets;
-mod stage;
+mod server;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -138,7 +138,7 @@ pub async fn check(provider: &'static dyn Provider, sample: &Sample) -> Vec<Faul
 }
 
 /// The complete text of an error with its causes, in `Display` and `Debug`.
-fn told(error: &ResolveError) -> String {
+fn full_text(error: &ResolveError) -> String {
     let causes = crate::error::chain(error).map(|cause| format!("{cause} {cause:?}"));
     causes.collect::<Vec<_>>().join(" ")
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::stage::{LIMITS, Part, Stage};
+use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Bad, Fault, Subject};
 use crate::{Kind, Limits};
 
@@ -12,7 +12,7 @@ pub(super) const ELSEWHERE: &str = "elsewhere.example";
 /// Runs all checks that need a good answer.
 pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults: Vec<Fault> = good(subject).await.into_iter().collect();
-    faults.extend(bad_minute(subject).await);
+    faults.extend(transient_errors(subject).await);
     let Some(next) = &subject.sample.next else {
         return faults;
     };
@@ -21,9 +21,9 @@ pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
         faults.push(Fault::new("a page of the sample names the next", next));
         return faults;
     };
-    let circle = Part::Body(page.clone());
+    let circle = Behavior::Body(page.clone());
     faults.extend(refused(subject, circle, "pages in a circle are an error").await);
-    let endless = Part::Numbered(page.clone(), next.clone());
+    let endless = Behavior::Numbered(page.clone(), next.clone());
     faults.extend(refused(subject, endless, "pages without end are an error").await);
     faults.extend(elsewhere(subject, page).await);
     faults.extend(last_page(subject).await);
@@ -32,32 +32,32 @@ pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
 
 async fn good(subject: &Subject<'_>) -> Option<Fault> {
     let rule = "the sample gives an answer with contacts";
-    let stage = Stage::new(subject.sample, Part::Good);
-    match subject.ask(&subject.text, &stage, LIMITS).await {
+    let server = FakeServer::new(subject.sample, Behavior::Good);
+    match subject.ask(&subject.text, &server, LIMITS).await {
         Ok(answer) if !answer.contacts.is_empty() => None,
         other => Some(Fault::new(rule, format!("{other:?}"))),
     }
 }
 
-async fn bad_minute(subject: &Subject<'_>) -> Option<Fault> {
+async fn transient_errors(subject: &Subject<'_>) -> Option<Fault> {
     let rule = "a lookup survives two throttled answers, a 5xx and a reset within 30 s";
     let bad = [Bad::TooMany, Bad::TooMany, Bad::Broken, Bad::Reset];
-    let stage = Stage::new(subject.sample, Part::First(bad.to_vec()));
+    let server = FakeServer::new(subject.sample, Behavior::First(bad.to_vec()));
     let limits = Limits {
         deadline: Duration::from_secs(30),
         ..LIMITS
     };
-    match subject.ask(&subject.text, &stage, limits).await {
+    match subject.ask(&subject.text, &server, limits).await {
         Ok(answer) if !answer.contacts.is_empty() => None,
         other => Some(Fault::new(rule, format!("{other:?}"))),
     }
 }
 
 /// Pages that must lead to an error, with no more requests than the page limit allows.
-async fn refused(subject: &Subject<'_>, part: Part, rule: &'static str) -> Option<Fault> {
-    let stage = Stage::new(subject.sample, part);
-    let outcome = subject.ask(&subject.text, &stage, LIMITS).await;
-    let asked = stage.asked();
+async fn refused(subject: &Subject<'_>, part: Behavior, rule: &'static str) -> Option<Fault> {
+    let server = FakeServer::new(subject.sample, part);
+    let outcome = subject.ask(&subject.text, &server, LIMITS).await;
+    let asked = server.asked();
     match outcome {
         Err(error) if error.kind() == Kind::Answer && asked <= LIMITS.pages => None,
         other => Some(Fault::new(rule, format!("{asked} requests: {other:?}"))),
@@ -74,10 +74,10 @@ async fn elsewhere(subject: &Subject<'_>, page: &str) -> Option<Fault> {
         let (_host, rest) = part.split_at_checked(end).unwrap_or((part, ""));
         body = format!("{body}://{ELSEWHERE}{rest}");
     }
-    let stage = Stage::new(subject.sample, Part::Body(body));
-    let _outcome = subject.ask(&subject.text, &stage, LIMITS).await;
-    let astray = stage.astray();
-    (!astray.is_empty()).then(|| Fault::new(rule, astray.join(", ")))
+    let server = FakeServer::new(subject.sample, Behavior::Body(body));
+    let _outcome = subject.ask(&subject.text, &server, LIMITS).await;
+    let foreign_hosts = server.foreign_hosts();
+    (!foreign_hosts.is_empty()).then(|| Fault::new(rule, foreign_hosts.join(", ")))
 }
 
 /// A good first page, followed by bad ones.
@@ -87,8 +87,8 @@ async fn last_page(subject: &Subject<'_>) -> Option<Fault> {
     let next = sample.next.clone().unwrap_or_default();
     // Requests without a page in the sample are answered with 404.
     sample.pages.retain(|(_, body)| body.contains(&next));
-    let stage = Stage::new(&sample, Part::Good);
-    match subject.ask(&subject.text, &stage, LIMITS).await {
+    let server = FakeServer::new(&sample, Behavior::Good);
+    match subject.ask(&subject.text, &server, LIMITS).await {
         Ok(answer) if answer.is_complete() => Some(Fault::new(rule, format!("{answer:?}"))),
         _ => None,
     }

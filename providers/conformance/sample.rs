@@ -75,7 +75,7 @@ impl Sample {
         registry: &Registry,
     ) -> Result<String, String> {
         let text = if self.query.is_empty() {
-            made(provider, registry)?
+            generate(provider, registry)?
         } else {
             self.query.clone()
         };
@@ -92,7 +92,7 @@ const VALUES: [&str; 6] = ["a", "10.0.0.1", "http://api.example", "/run/x", "1",
 const TRIES_MAX: usize = 100;
 
 /// Makes a query: adds keys and changes values as the errors demand, until there is no error.
-fn made(provider: &dyn Provider, registry: &Registry) -> Result<String, String> {
+fn generate(provider: &dyn Provider, registry: &Registry) -> Result<String, String> {
     let all = || provider.keys().iter().copied().flatten();
     let required = all().filter(|key| key.need != Need::Optional);
     let mut tries: BTreeMap<&'static str, usize> = required.map(|key| (key.name, 0)).collect();

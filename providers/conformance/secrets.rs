@@ -1,7 +1,7 @@
 //! Checks that no text contains a secret.
 
-use super::stage::{LIMITS, Part, Stage};
-use super::{Fault, Subject, told};
+use super::server::{Behavior, FakeServer, LIMITS};
+use super::{Fault, Subject, full_text};
 use crate::Key;
 
 /// A part of every secret in this test, and of no other text.
@@ -56,9 +56,9 @@ pub(super) async fn repeated(subject: &Subject<'_>) -> Vec<Fault> {
     for key in secret_keys(subject) {
         for value in values() {
             let text = with(subject, key.name, &value.replace('"', "\\\""));
-            let stage = Stage::new(subject.sample, Part::Repeat);
-            if let Err(error) = subject.ask(&text, &stage, LIMITS).await {
-                let shown = told(&error);
+            let server = FakeServer::new(subject.sample, Behavior::Repeat);
+            if let Err(error) = subject.ask(&text, &server, LIMITS).await {
+                let shown = full_text(&error);
                 if shown.contains(MARK) {
                     faults.push(Fault::new(RULE, format!("{}: {shown}", key.name)));
                 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::{Fault, Sample, check, samples, told};
+use super::{Fault, Sample, check, full_text, samples};
 use crate::tape::{Hostile, Tape};
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
@@ -264,6 +264,6 @@ async fn a_query_is_made_where_the_sample_has_none() {
 #[test]
 fn all_of_an_error_is_told() {
     let error = ResolveError::new(Kind::Answer, "listed", "list");
-    let text = told(&error.with_source(std::io::Error::other("behind it")));
+    let text = full_text(&error.with_source(std::io::Error::other("behind it")));
     assert!(text.contains("behind it"), "{text}");
 }

@@ -85,10 +85,10 @@ fn read_pairs(text: &str, pairs: &mut Vec<Pair>) -> Result<(), (usize, Mistake)>
     while let Some(token) = lexer.next() {
         let after = pairs.last().map_or("", |pair| &pair.key).to_owned();
         let key_at = token.at;
-        let key = match token.what {
-            What::Text(key) => key,
-            What::Equals => return Err((key_at.start, Mistake::BareEquals { after })),
-            What::Broken(why, at) => return Err((at, Mistake::BadKey { after, why })),
+        let key = match token.kind {
+            TokenKind::Text(key) => key,
+            TokenKind::Equals => return Err((key_at.start, Mistake::BareEquals { after })),
+            TokenKind::Broken(why, at) => return Err((at, Mistake::BadKey { after, why })),
         };
         if pairs.iter().any(|known| known.key == key) {
             return Err((key_at.start, Mistake::DuplicateKey { key }));
@@ -96,17 +96,19 @@ fn read_pairs(text: &str, pairs: &mut Vec<Pair>) -> Result<(), (usize, Mistake)>
         if pairs.len() == KEYS_MAX {
             return Err((key_at.start, Mistake::TooManyKeys));
         }
-        let Some((What::Equals, equals_at)) = lexer.next().map(|token| (token.what, token.at))
+        let Some((TokenKind::Equals, equals_at)) = lexer.next().map(|token| (token.kind, token.at))
         else {
             return Err((key_at.start, Mistake::MissingEquals { key, after }));
         };
-        let Some(Token { what, at: value_at }) = lexer.next() else {
+        let Some(Token { kind, at: value_at }) = lexer.next() else {
             return Err((equals_at.end, Mistake::MissingValue { key, after }));
         };
-        let value = match what {
-            What::Text(value) => value,
-            What::Equals => return Err((value_at.start, Mistake::MissingValue { key, after })),
-            What::Broken(why, at) => return Err((at, Mistake::BadValue { key, why })),
+        let value = match kind {
+            TokenKind::Text(value) => value,
+            TokenKind::Equals => {
+                return Err((value_at.start, Mistake::MissingValue { key, after }));
+            }
+            TokenKind::Broken(why, at) => return Err((at, Mistake::BadValue { key, why })),
         };
         pairs.push(Pair {
             key,
@@ -135,11 +137,11 @@ pub(crate) fn write<'a>(
 }
 
 struct Token {
-    what: What,
+    kind: TokenKind,
     at: Range<usize>,
 }
 
-enum What {
+enum TokenKind {
     Text(String),
     Equals,
     /// An invalid quoted text, and the byte where it breaks.
@@ -166,26 +168,26 @@ impl<'a> Lexer<'a> {
         let rest = self.text.get(self.at..self.end)?;
         let token = rest.trim_start_matches(' ');
         let start = self.at + (rest.len() - token.len());
-        let (what, len) = if token.is_empty() {
+        let (kind, len) = if token.is_empty() {
             return None;
         } else if token.starts_with('=') {
-            (What::Equals, 1)
+            (TokenKind::Equals, 1)
         } else if let Some(inside) = token.strip_prefix('"') {
             match quoted::read(inside) {
-                Ok((text, len)) => (What::Text(text), len + 2),
+                Ok((text, len)) => (TokenKind::Text(text), len + 2),
                 Err((why, offset)) => {
                     let at = offset.map_or(start, |offset| start + 1 + offset);
-                    (What::Broken(why, at), token.len())
+                    (TokenKind::Broken(why, at), token.len())
                 }
             }
         } else {
             let end = token.find([' ', '=']).unwrap_or(token.len());
             let bare = token.get(..end).unwrap_or(token);
-            (What::Text(bare.trim().to_owned()), end)
+            (TokenKind::Text(bare.trim().to_owned()), end)
         };
         self.at = start + len;
         Some(Token {
-            what,
+            kind,
             at: start..self.at,
         })
     }

@@ -114,7 +114,7 @@ impl Drop for Group {
 }
 
 /// Refuses a program that every user may write to, or replace in its folder.
-async fn check_rights(program: &Path) -> Result<(), ExecError> {
+async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     /// Mode bit: others may write.
     const WRITABLE: u32 = 0o002;
     /// Mode bit of a folder: only the owner of a file may replace it.
@@ -144,7 +144,7 @@ async fn run(command: Command) -> Result<Output, ExecError> {
         let source = Arc::new(source);
         ExecError::Failed { program, source }
     };
-    check_rights(Path::new(&program)).await?;
+    check_permissions(Path::new(&program)).await?;
     let mut child = tokio::process::Command::new(&program)
         .args(command.argv.iter().skip(1))
         .env_clear()
@@ -271,7 +271,7 @@ mod tests {
         ] {
             set(&folder, of_folder);
             set(&program, of_program);
-            outcomes.push(check_rights(&program).await);
+            outcomes.push(check_permissions(&program).await);
         }
         std::fs::remove_dir_all(&folder).unwrap();
         let refused: Vec<bool> = outcomes.iter().map(Result::is_err).collect();

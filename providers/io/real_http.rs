@@ -23,7 +23,7 @@ const CLIENTS_MAX: usize = 16;
 /// How long connections are kept. After that, the system's root certificates are read again.
 /// Chosen: the second lookup after a new CA was installed trusts it, and the pages of one lookup
 /// share a connection.
-const CLIENT_LIFE: Duration = Duration::from_mins(5);
+const CLIENT_LIFETIME: Duration = Duration::from_mins(5);
 
 /// Time limit for a connection including TLS. Chosen: a lost SYN packet can be repeated three
 /// times.
@@ -32,12 +32,12 @@ const CONNECT_MAX: Duration = Duration::from_secs(8);
 /// HTTP/1.1 and HTTP/2 over TCP and TLS.
 #[derive(Debug, Default)]
 pub struct RealHttp {
-    clients: Mutex<Vec<Kept>>,
+    clients: Mutex<Vec<Cached>>,
 }
 
 /// The connections for one route.
 #[derive(Debug)]
-struct Kept {
+struct Cached {
     route: Route,
     mode: Mode,
     client: Client,
@@ -91,18 +91,18 @@ impl RealHttp {
     fn client(&self, route: &Route, mode: &Mode) -> Result<Client, HttpError> {
         // If another thread panicked, the list is still complete.
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        clients.retain(|kept| kept.since.elapsed() < CLIENT_LIFE);
-        if let Some(kept) = clients
+        clients.retain(|cached| cached.since.elapsed() < CLIENT_LIFETIME);
+        if let Some(cached) = clients
             .iter()
-            .find(|kept| kept.route == *route && kept.mode == *mode)
+            .find(|cached| cached.route == *route && cached.mode == *mode)
         {
-            return Ok(kept.client.clone());
+            return Ok(cached.client.clone());
         }
         let client = build(route, mode)?;
         if clients.len() >= CLIENTS_MAX {
             clients.remove(0);
         }
-        clients.push(Kept {
+        clients.push(Cached {
             route: route.clone(),
             mode: mode.clone(),
             client: client.clone(),

@@ -66,7 +66,7 @@ const REPLICAS_MAX: u32 = 1_000;
 
 /// Which address of a pod is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum AddressSource {
     /// The pod's own address.
     Pod,
     /// The address of the pod's node.
@@ -78,7 +78,7 @@ pub(super) enum Place {
 /// The requirements for pods and endpoints.
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
-    pub(super) place: Place,
+    pub(super) place: AddressSource,
     pub(super) include_not_ready: bool,
     /// Whether all addresses of a pod are reported, and not only its first one, because `addr` or
     /// `network` chooses among them.
@@ -94,11 +94,11 @@ impl Wanted {
         let is_set = |key| query.value(key).and_then(go_bool).unwrap_or_default();
         Self {
             place: if is_set("hostname") {
-                Place::Name
+                AddressSource::Name
             } else if is_set("host_network") {
-                Place::Node
+                AddressSource::Node
             } else {
-                Place::Pod
+                AddressSource::Pod
             },
             include_not_ready: is_set("include_not_ready"),
             all_families: query.value("addr").is_some(),

@@ -116,15 +116,15 @@ pub(super) struct Variable {
 
 /// Converts every number to its text: a token may look like a number, and numbers occur only in
 /// extensions.
-fn texts(value: Value) -> Value {
+fn numbers_to_strings(value: Value) -> Value {
     match value {
         Value::Number(number) => Value::String(number.to_string()),
-        Value::Array(list) => list.into_iter().map(texts).collect(),
+        Value::Array(list) => list.into_iter().map(numbers_to_strings).collect(),
         Value::Object(map) => map
             .into_iter()
             .map(|(key, value)| match key.as_str() {
                 "extensions" => (key, value),
-                _ => (key, texts(value)),
+                _ => (key, numbers_to_strings(value)),
             })
             .collect(),
         other => other,
@@ -133,19 +133,19 @@ fn texts(value: Value) -> Value {
 
 /// Parses a file. `folder` is the folder to which its relative paths refer. The error is a phrase
 /// that follows the file.
-pub(super) fn read(bytes: &[u8], folder: &Path) -> Result<File, String> {
+pub(super) fn read(bytes: &[u8], directory: &Path) -> Result<File, String> {
     let text = decode_text(bytes).map_err(|error| error.to_string())?;
     // The error of serde may quote a secret.
-    let mut file: File = serde_json::from_value(texts(yaml::parse(&text)?))
+    let mut file: File = serde_json::from_value(numbers_to_strings(yaml::parse(&text)?))
         .map_err(|_with_values| "has not the form of a kubeconfig".to_owned())?;
-    file.place(folder);
+    file.resolve_paths(directory);
     Ok(file)
 }
 
 impl File {
     /// Adds the content of a later file. If both have an entry with the same name, the first one is
     /// used.
-    pub(super) fn followed_by(mut self, later: Self) -> Self {
+    pub(super) fn merge(mut self, later: Self) -> Self {
         let current = self.current_context.filter(|name| !name.is_empty());
         self.current_context = current.or(later.current_context);
         self.clusters = Some(joined(self.clusters, later.clusters));
@@ -155,25 +155,25 @@ impl File {
     }
 
     /// Makes relative paths absolute.
-    fn place(&mut self, folder: &Path) {
-        let place = |path: &mut Option<String>| {
+    fn resolve_paths(&mut self, directory: &Path) {
+        let resolve_paths = |path: &mut Option<String>| {
             if let Some(path) = path {
-                *path = folder.join(&*path).display().to_string();
+                *path = directory.join(&*path).display().to_string();
             }
         };
         for one in self.clusters.iter_mut().flatten() {
-            place(&mut one.cluster.certificate_authority);
+            resolve_paths(&mut one.cluster.certificate_authority);
         }
         let users = self.users.iter_mut().flatten();
         for user in users.filter_map(|one| one.user.as_mut()) {
-            place(&mut user.token_file);
-            place(&mut user.client_certificate);
-            place(&mut user.client_key);
+            resolve_paths(&mut user.token_file);
+            resolve_paths(&mut user.client_certificate);
+            resolve_paths(&mut user.client_key);
             // A program's name with a slash is relative to this folder. Other names are searched in
             // `PATH`.
             let plugin = user.exec.as_mut();
             if let Some(plugin) = plugin.filter(|plugin| plugin.command.contains('/')) {
-                plugin.command = folder.join(&plugin.command).display().to_string();
+                plugin.command = directory.join(&plugin.command).display().to_string();
             }
         }
     }

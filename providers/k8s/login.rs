@@ -63,8 +63,8 @@ pub(super) async fn open<'a>(
     if let Some(pem) = login.roots_pem.take_if(|_| !is_given(lookup, "ca_file")) {
         rest = rest.trusting(pem);
     }
-    let is_shown = !is_given(lookup, "client_cert_file");
-    if let Some(identity) = login.identity.take_if(|_| is_shown) {
+    let is_used = !is_given(lookup, "client_cert_file");
+    if let Some(identity) = login.identity.take_if(|_| is_used) {
         rest = rest.showing(identity);
     }
     rest = match (&login.token, &login.password) {
@@ -170,15 +170,15 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
         let bytes = match lookup.io.files().read(path, FILE_BYTES_MAX).await {
             Ok(file) => file.bytes,
             Err(error @ FileError::Absent { .. }) => {
-                absent = Some(unread(path, error));
+                absent = Some(read_error(path, error));
                 continue;
             }
-            Err(error) => return Err(unread(path, error)),
+            Err(error) => return Err(read_error(path, error)),
         };
         let folder = path.parent().unwrap_or_else(|| Path::new(""));
         let file = kubeconfig::read(&bytes, folder);
         let file = file.map_err(|why| wrong_in(&path.display(), &why))?;
-        all = all.followed_by(file);
+        all = all.merge(file);
         names.push(path.display().to_string());
     }
     if let (Some(error), true) = (absent, names.is_empty()) {
@@ -192,8 +192,8 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
         user,
         namespace,
     } = kubeconfig::choose(all, context).map_err(|why| wrong(&why))?;
-    let is_blind = cluster.insecure_skip_tls_verify && !is_given(lookup, "ca_file");
-    if is_blind && cluster.server.starts_with("https") {
+    let skips_verify = cluster.insecure_skip_tls_verify && !is_given(lookup, "ca_file");
+    if skips_verify && cluster.server.starts_with("https") {
         return Err(wrong(
             "has `insecure-skip-tls-verify`, which is not done; name the server's CA by `ca_file`",
         ));
@@ -284,10 +284,10 @@ fn is_given(lookup: Lookup<'_>, key: &str) -> bool {
 
 async fn read(lookup: Lookup<'_>, path: &Path) -> Result<Vec<u8>, ResolveError> {
     let file = lookup.io.files().read(path, FILE_BYTES_MAX).await;
-    Ok(file.map_err(|error| unread(path, error))?.bytes)
+    Ok(file.map_err(|error| read_error(path, error))?.bytes)
 }
 
-fn unread(path: &Path, error: FileError) -> ResolveError {
+fn read_error(path: &Path, error: FileError) -> ResolveError {
     let failed = failed("read the credentials");
     let failed = failed.with("file", &path.display().to_string());
     failed.with_source(error)

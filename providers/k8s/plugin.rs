@@ -72,8 +72,8 @@ pub(super) async fn run(
         let code = output
             .code
             .map_or_else(|| "none".to_owned(), |code| code.to_string());
-        let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        return Err(wrong(&said).with("exit code", &code));
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        return Err(wrong(&stderr).with("exit code", &code));
     }
     // The error of serde may quote a secret.
     let issued: Issued = serde_json::from_slice(&output.stdout)

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 
-use super::keys::{Place, Wanted};
+use super::keys::{AddressSource, Wanted};
 use crate::{Address, Instance};
 
 pub(super) const OPERATION: &str = "list pods";
@@ -134,7 +134,7 @@ impl Pod {
         } else {
             port.as_ref().err().cloned()
         };
-        let addresses = if wanted.place == Place::Name {
+        let addresses = if wanted.place == AddressSource::Name {
             spec.dns_name(namespace, &wanted.domain)
                 .into_iter()
                 .collect()
@@ -165,7 +165,7 @@ impl Status {
     /// The addresses of the pod or of its node, in their order. All count as private, because they
     /// belong to the cluster's network, whatever their range is.
     fn addresses(&self, wanted: &Wanted) -> Vec<Address> {
-        let (first, all) = if wanted.place == Place::Node {
+        let (first, all) = if wanted.place == AddressSource::Node {
             (&self.host_ip, &self.host_ips)
         } else {
             (&self.pod_ip, &self.pod_ips)
@@ -223,7 +223,7 @@ impl Spec {
         let ports = containers.flat_map(|container| container.ports.iter().flatten());
         let mut named = ports.filter(|port| port.name.as_deref() == Some(name));
         named.find_map(|port| {
-            let number = if wanted.place == Place::Node {
+            let number = if wanted.place == AddressSource::Node {
                 port.of_host
             } else {
                 port.of_container

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 
 use serde::Deserialize;
 
-use super::keys::{Place, Wanted};
+use super::keys::{AddressSource, Wanted};
 use crate::{Address, AddressKind, Instance};
 
 pub(super) const OPERATION: &str = "list endpoint slices";
@@ -144,7 +144,7 @@ impl Endpoint {
         let namespace = target
             .and_then(|target| target.namespace.as_deref())
             .unwrap_or(namespace);
-        let address = if wanted.place == Place::Name {
+        let address = if wanted.place == AddressSource::Name {
             let hostname = self.hostname.as_ref().filter(|text| !text.is_empty());
             let domain = &wanted.domain;
             hostname

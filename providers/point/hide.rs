@@ -10,7 +10,7 @@
 use std::ops::Range;
 
 use super::Table;
-use super::parts::{Urls, behind_secret, merged, replaced, words};
+use super::parts::{Urls, after_secret_name, merged, replaced, words};
 use crate::grammar::{MASK, Pair};
 use crate::keys::distance;
 use crate::{Key, Keys};
@@ -30,7 +30,7 @@ const SECRETS: &[&str] = &[
 ];
 
 /// Words in a name that suggest a secret, for names that are not in the lists.
-const PARTS: &[&str] = &[
+const SECRET_WORDS: &[&str] = &[
     "_secret",
     "secret_",
     "password",
@@ -44,7 +44,7 @@ const PARTS: &[&str] = &[
 ];
 
 /// Endings of names whose values are not secrets, but say where one is.
-const PLACES: &[&str] = &["_file", "_path", "_url"];
+const LOCATION_SUFFIXES: &[&str] = &["_file", "_path", "_url"];
 
 /// The key tables that decide what is secret: the table of the provider that the config string
 /// names, if it is known, and the tables of all providers.
@@ -157,7 +157,7 @@ impl Tables<'_> {
         let equals = value
             .find('=')
             .filter(|at| is_invalid && !urls.contains(*at));
-        let secret = behind_secret(value, &urls, |name| self.is_secret(name));
+        let secret = after_secret_name(value, &urls, |name| self.is_secret(name));
         let starts = equals.map(|at| at + 1).into_iter().chain(secret);
         starts.map(|at| at..value.len()).chain(urls.masks).collect()
     }
@@ -190,12 +190,15 @@ pub(super) fn is_name(text: &str) -> bool {
 
 /// Whether a name is that of a secret, or similar to one.
 fn looks_secret(name: &str) -> bool {
-    if PLACES.iter().any(|ending| name.ends_with(ending)) {
+    if LOCATION_SUFFIXES
+        .iter()
+        .any(|ending| name.ends_with(ending))
+    {
         return false;
     }
     let lower = name.to_lowercase();
     let is_misspelt = |secret: &&str| is_similar(name, secret, secret.len() / 4);
-    PARTS.iter().any(|part| lower.contains(part)) || SECRETS.iter().any(is_misspelt)
+    SECRET_WORDS.iter().any(|part| lower.contains(part)) || SECRETS.iter().any(is_misspelt)
 }
 
 fn is_similar(word: &str, name: &str, typos: usize) -> bool {

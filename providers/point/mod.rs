@@ -86,13 +86,13 @@ pub(crate) fn masked_error(text: &str, mut error: QueryError, all: &[Table]) -> 
 pub(crate) fn picture(text: &str, error: &QueryError, all: &[Table]) -> Option<Picture> {
     let Reading { pairs, .. } = grammar::read(text);
     let tables = of_string(&pairs, all);
-    let at = place(&pairs, error, tables)?;
+    let at = position(&pairs, error, tables)?;
     let masks = tables.masks(text, &pairs);
     Some(Picture::new(text, at, &masks))
 }
 
 /// The byte where the mistake is: at the name or at the value of a key.
-fn place(pairs: &[Pair], error: &QueryError, tables: Tables<'_>) -> Option<usize> {
+fn position(pairs: &[Pair], error: &QueryError, tables: Tables<'_>) -> Option<usize> {
     let pair = |name: &str| pairs.iter().find(|pair| pair.key == name);
     let unknown = || pairs.iter().find(|pair| !tables.takes(&pair.key));
     match error {

@@ -82,16 +82,16 @@ fn user(url: &str, has_scheme: bool) -> usize {
     let authority = url.get(..end).unwrap_or_default();
     let port = authority.rsplit_once(':').map_or("", |(_, port)| port);
     let is_port = port.bytes().all(|c| c.is_ascii_digit()) || authority.ends_with(']');
-    let place = match authority.rfind('@') {
+    let position = match authority.rfind('@') {
         Some(at) => Some(at).filter(|_| has_scheme || authority.contains(':')),
         None => url.rfind('@').filter(|_| !is_port),
     };
-    place.unwrap_or(0)
+    position.unwrap_or(0)
 }
 
 /// The start of the text after the first name of a secret, as in `token=...`, `token: ...` and
 /// `--token ...`. Names inside URLs do not count.
-pub(super) fn behind_secret(
+pub(super) fn after_secret_name(
     text: &str,
     urls: &Urls,
     is_secret: impl Fn(&str) -> bool,

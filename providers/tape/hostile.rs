@@ -93,7 +93,7 @@ pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked
     let text = match hostile {
         Hostile::Hang => std::future::pending().await,
         Hostile::Reset => return false,
-        Hostile::Endless | Hostile::Oversize => return pour(stream, hostile).await,
+        Hostile::Endless | Hostile::Oversize => return write_chunks(stream, hostile).await,
         Hostile::Announced => {
             format!("HTTP/1.1 200 -\r\n{json}content-length: 99999999999\r\n\r\n[")
         }
@@ -118,7 +118,7 @@ pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked
 }
 
 /// Writes chunks until the connection is closed. An endless body stops after the first chunk.
-async fn pour(stream: &mut TcpStream, hostile: Hostile) -> bool {
+async fn write_chunks(stream: &mut TcpStream, hostile: Hostile) -> bool {
     let head =
         "HTTP/1.1 200 -\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n";
     let chunk = format!("10000\r\n{}\r\n", " ".repeat(0x1_0000));

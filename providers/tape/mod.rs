@@ -16,14 +16,14 @@
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 mod clock;
 mod hostile;
-mod said;
 mod server;
+mod summary;
 mod take;
 
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 pub(crate) use clock::RuntimeClock;
 pub(crate) use hostile::Hostile;
-pub(crate) use said::{dropped, fate, gaps, parts, shown};
+pub(crate) use summary::{dropped, fate, gaps, parts, shown};
 pub(crate) use take::Take;
 
 use std::collections::{BTreeMap, VecDeque};

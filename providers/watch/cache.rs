@@ -35,20 +35,20 @@ pub struct CacheError {
 /// The folder with the last answers.
 #[derive(Debug)]
 pub(super) struct Cache {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 /// The content of a file.
 #[derive(Debug, Serialize, Deserialize)]
-struct Form {
+struct Stored {
     version: u32,
     query: String,
     since_unix_ms: u64,
-    contacts: Vec<Line>,
+    contacts: Vec<Entry>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Line {
+struct Entry {
     address: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     instance: Option<String>,
@@ -59,20 +59,20 @@ struct Line {
 }
 
 impl Cache {
-    pub(super) const fn new(folder: PathBuf) -> Self {
-        Self { folder }
+    pub(super) const fn new(directory: PathBuf) -> Self {
+        Self { directory }
     }
 
     /// The last answer of a query and its time; `None` if there is no valid file.
     pub(super) async fn load(&self, query: &Query) -> Option<(Vec<Contact>, SystemTime)> {
         let (path, text) = (self.path(query), query.to_string());
         let read = tokio::task::spawn_blocking(move || read(&path));
-        let form = read.await.ok().flatten()?;
-        if form.version != VERSION || form.query != text {
+        let stored = read.await.ok().flatten()?;
+        if stored.version != VERSION || stored.query != text {
             return None;
         }
-        let since = UNIX_EPOCH.checked_add(Duration::from_millis(form.since_unix_ms))?;
-        let contacts: Option<Vec<Contact>> = form.contacts.into_iter().map(contact).collect();
+        let since = UNIX_EPOCH.checked_add(Duration::from_millis(stored.since_unix_ms))?;
+        let contacts: Option<Vec<Contact>> = stored.contacts.into_iter().map(contact).collect();
         let mut contacts = contacts?;
         contacts.sort_unstable();
         Some((contacts, since))
@@ -86,32 +86,32 @@ impl Cache {
         contacts: &[Contact],
     ) -> Result<(), CacheError> {
         let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let form = Form {
+        let stored = Stored {
             version: VERSION,
             query: query.to_string(),
             since_unix_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
-            contacts: contacts.iter().take(CONTACTS_MAX).map(line).collect(),
+            contacts: contacts.iter().take(CONTACTS_MAX).map(entry).collect(),
         };
         let path = self.path(query);
         let failed = |source| CacheError {
             path: path.clone(),
             source: Arc::new(source),
         };
-        let (folder, target) = (self.folder.clone(), path.clone());
-        let written = tokio::task::spawn_blocking(move || write(&folder, &target, &form));
+        let (directory, target) = (self.directory.clone(), path.clone());
+        let written = tokio::task::spawn_blocking(move || write(&directory, &target, &stored));
         let written = written.await.map_err(io::Error::other).map_err(failed)?;
         written.map_err(failed)
     }
 
     fn path(&self, query: &Query) -> PathBuf {
-        let sum = checksum(&query.to_string());
-        self.folder
+        let sum = hash(&query.to_string());
+        self.directory
             .join(format!("{}-{sum:016x}.json", query.provider()))
     }
 }
 
-fn line(contact: &Contact) -> Line {
-    Line {
+fn entry(contact: &Contact) -> Entry {
+    Entry {
         address: contact.to_string(),
         instance: contact.instance.clone(),
         zone: contact.zone.clone(),
@@ -119,18 +119,18 @@ fn line(contact: &Contact) -> Line {
     }
 }
 
-fn contact(line: Line) -> Option<Contact> {
-    let (host, port) = place::parse(&line.address).ok()?;
+fn contact(entry: Entry) -> Option<Contact> {
+    let (host, port) = place::parse(&entry.address).ok()?;
     Some(Contact {
         port,
-        instance: line.instance,
-        zone: line.zone,
-        name: line.name,
+        instance: entry.instance,
+        zone: entry.zone,
+        name: entry.name,
         ..Contact::new(host)
     })
 }
 
-fn read(path: &Path) -> Option<Form> {
+fn read(path: &Path) -> Option<Stored> {
     let file = File::open(path).ok()?;
     let mut bytes = Vec::new();
     file.take(BYTES_MAX + 1).read_to_end(&mut bytes).ok()?;
@@ -140,8 +140,8 @@ fn read(path: &Path) -> Option<Form> {
     serde_json::from_slice(&bytes).ok()
 }
 
-fn write(folder: &Path, path: &Path, form: &Form) -> io::Result<()> {
-    let bytes = serde_json::to_vec(form).map_err(io::Error::other)?;
+fn write(directory: &Path, path: &Path, stored: &Stored) -> io::Result<()> {
+    let bytes = serde_json::to_vec(stored).map_err(io::Error::other)?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > BYTES_MAX {
         return Err(io::Error::new(
             io::ErrorKind::FileTooLarge,
@@ -151,10 +151,10 @@ fn write(folder: &Path, path: &Path, form: &Form) -> io::Result<()> {
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
-        .create(folder)?;
-    let beside = path.with_extension(format!("{}.new", std::process::id()));
+        .create(directory)?;
+    let temporary = path.with_extension(format!("{}.new", std::process::id()));
     // Do not write into a leftover file of an interrupted write: its mode may differ.
-    if let Err(error) = fs::remove_file(&beside)
+    if let Err(error) = fs::remove_file(&temporary)
         && error.kind() != io::ErrorKind::NotFound
     {
         return Err(error);
@@ -163,15 +163,15 @@ fn write(folder: &Path, path: &Path, form: &Form) -> io::Result<()> {
         .write(true)
         .create_new(true)
         .mode(0o600)
-        .open(&beside)?;
+        .open(&temporary)?;
     file.write_all(&bytes)?;
     file.sync_all()?;
-    fs::rename(&beside, path)?;
-    File::open(folder)?.sync_all()
+    fs::rename(&temporary, path)?;
+    File::open(directory)?.sync_all()
 }
 
 /// The 64-bit FNV-1a hash, for a file name that is the same in every build.
-fn checksum(text: &str) -> u64 {
+fn hash(text: &str) -> u64 {
     let step = |sum: u64, byte: u8| (sum ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     text.bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }

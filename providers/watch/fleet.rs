@@ -87,7 +87,7 @@ struct Api {
 }
 
 /// How the API reacts to a call.
-enum Does {
+enum Reaction {
     Throttle,
     Hang,
     Busy,
@@ -95,22 +95,22 @@ enum Does {
     Answer,
 }
 
-fn judge(api: &mut Api, agent: u32) -> Does {
+fn judge(api: &mut Api, agent: u32) -> Reaction {
     let now = Instant::now();
     let fresh = now.duration_since(api.counted).as_secs_f64() * RATE;
     (api.tokens, api.counted) = ((api.tokens + fresh).min(RATE), now);
     *api.calls.entry(agent).or_default() += 1;
     if api.tokens < 1.0 {
         api.throttled += 1;
-        return Does::Throttle;
+        return Reaction::Throttle;
     }
     api.tokens -= 1.0;
     api.served += 1;
     match api.served {
-        10 => Does::Hang,
-        50 => Does::Busy,
-        100 => Does::FailAZone,
-        _ => Does::Answer,
+        10 => Reaction::Hang,
+        50 => Reaction::Busy,
+        100 => Reaction::FailAZone,
+        _ => Reaction::Answer,
     }
 }
 
@@ -137,15 +137,15 @@ impl Http for Machine {
         };
         let retry_after = |seconds: u16| HeaderMap::from_iter([(RETRY_AFTER, seconds.into())]);
         let (status, headers) = match judge(&mut self.api.lock().unwrap(), self.number) {
-            Does::Throttle => (429, retry_after(1)),
-            Does::Busy => (503, retry_after(3)),
-            Does::Hang => return Box::pin(std::future::pending()),
-            Does::FailAZone => {
+            Reaction::Throttle => (429, retry_after(1)),
+            Reaction::Busy => (503, retry_after(3)),
+            Reaction::Hang => return Box::pin(std::future::pending()),
+            Reaction::FailAZone => {
                 list.instances.truncate(100);
                 list.failed_zones.push("b".to_owned());
                 (200, HeaderMap::new())
             }
-            Does::Answer => (200, HeaderMap::new()),
+            Reaction::Answer => (200, HeaderMap::new()),
         };
         let body = if status == 200 {
             serde_json::to_vec(&list).unwrap()

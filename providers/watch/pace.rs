@@ -12,45 +12,45 @@ pub(super) const REFRESH_MIN: Duration = Duration::from_secs(1);
 
 /// The first pause after an error is between half of this duration and all of it. It doubles with
 /// each error.
-const PAUSE_FIRST: Duration = Duration::from_secs(1);
+const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 
 /// The first pause after an answer with gaps. Chosen: the contacts that were found are enough to
 /// join, and an API that fails partly is probably overloaded.
-const PAUSE_PART: Duration = Duration::from_secs(10);
+const BACKOFF_PARTIAL: Duration = Duration::from_secs(10);
 
 /// After a pause that an API asked for, each caller waits for an extra random time, so that callers
 /// do not all return at once. The range of that random time is at least this long.
-const SPREAD_MIN: Duration = Duration::from_secs(10);
+const JITTER_MIN: Duration = Duration::from_secs(10);
 
 /// Limits for the interval of a query.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
     /// The shortest interval that its provider allows.
-    pub(super) least: Duration,
+    pub(super) min: Duration,
     /// The longest interval while lookups succeed.
     pub(super) refresh: Duration,
 }
 
 /// The pause until the next lookup; `None` if no further one is needed. `failures` is the number of
 /// consecutive lookups without a complete answer, including this one.
-pub(super) fn pause(
+pub(super) fn delay(
     outcome: Result<&Answer, &ResolveError>,
     failures: u32,
     bounds: Bounds,
     chance: f64,
 ) -> Option<Duration> {
-    let Bounds { least, refresh } = bounds;
+    let Bounds { min, refresh } = bounds;
     let chance = chance.clamp(0.0, 1.0);
     let again = |first, retry| match retry {
         Retry::Never => None,
         Retry::Backoff => {
-            let pause = doubled(first, failures).min(refresh);
-            Some(pause.mul_f64(0.5 + chance / 2.0))
+            let delay = doubled(first, failures).min(refresh);
+            Some(delay.mul_f64(0.5 + chance / 2.0))
         }
-        Retry::After(time) => Some(time + spread(time, failures).mul_f64(chance)),
+        Retry::After(time) => Some(time + jitter(time, failures).mul_f64(chance)),
     };
     let next = match outcome {
-        Err(error) => again(PAUSE_FIRST, error.retry()),
+        Err(error) => again(BACKOFF_FIRST, error.retry()),
         Ok(answer) if answer.is_complete() => {
             let stays = answer.fresh_for.unwrap_or(refresh);
             let interval = stays.max(REFRESH_MIN).min(refresh);
@@ -58,20 +58,20 @@ pub(super) fn pause(
         }
         Ok(answer) => {
             let retries = answer.gaps.iter().map(|gap| gap.error.retry());
-            let pauses = retries.map(|retry| again(PAUSE_PART, retry));
+            let pauses = retries.map(|retry| again(BACKOFF_PARTIAL, retry));
             // A part that was refused for good is requested again together with the others.
             Some(pauses.flatten().max().unwrap_or(refresh))
         }
     };
-    next.map(|pause| pause.max(least))
+    next.map(|delay| delay.max(min))
 }
 
 fn doubled(first: Duration, failures: u32) -> Duration {
     first.saturating_mul(1 << failures.saturating_sub(1).min(16))
 }
 
-fn spread(asked: Duration, failures: u32) -> Duration {
-    doubled(SPREAD_MIN, failures.min(3)).max(asked / 4)
+fn jitter(asked: Duration, failures: u32) -> Duration {
+    doubled(JITTER_MIN, failures.min(3)).max(asked / 4)
 }
 
 #[cfg(test)]
@@ -80,12 +80,12 @@ mod tests {
     use crate::{Gap, Kind};
 
     const REFRESH: Bounds = Bounds {
-        least: Duration::ZERO,
+        min: Duration::ZERO,
         refresh: Duration::from_mins(5),
     };
 
-    fn secs(pause: Option<Duration>) -> Option<f64> {
-        pause.map(|pause| pause.as_secs_f64())
+    fn secs(delay: Option<Duration>) -> Option<f64> {
+        delay.map(|delay| delay.as_secs_f64())
     }
 
     #[test]
@@ -103,7 +103,7 @@ mod tests {
                 fresh_for: ttl.map(Duration::from_secs),
                 ..Answer::default()
             };
-            let found = pause(Ok(&answer), 0, REFRESH, chance);
+            let found = delay(Ok(&answer), 0, REFRESH, chance);
             assert_eq!(secs(found), Some(wanted), "{ttl:?} {chance}");
         }
     }
@@ -121,7 +121,7 @@ mod tests {
             (wait, 1, 1.0, Some(75.0)),
         ];
         for (error, failures, chance, wanted) in rows {
-            let found = pause(Err(&error), failures, REFRESH, chance);
+            let found = delay(Err(&error), failures, REFRESH, chance);
             assert_eq!(secs(found), wanted, "{error} {failures} {chance}");
         }
     }
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn no_query_is_looked_up_more_often_than_its_provider_wants() {
         let bounds = Bounds {
-            least: Duration::from_mins(1),
+            min: Duration::from_mins(1),
             ..REFRESH
         };
         let error = |kind| ResolveError::new(kind, "http", "list");
@@ -144,7 +144,7 @@ mod tests {
             (Err(&busy), Some(60.0)),
             (Err(&wrong), None),
         ] {
-            assert_eq!(secs(pause(outcome, 1, bounds, 0.0)), wanted, "{outcome:?}");
+            assert_eq!(secs(delay(outcome, 1, bounds, 0.0)), wanted, "{outcome:?}");
         }
     }
 
@@ -159,7 +159,7 @@ mod tests {
             gaps: vec![gap],
             ..Answer::default()
         };
-        let found = pause(Ok(&answer), 1, REFRESH, 1.0);
+        let found = delay(Ok(&answer), 1, REFRESH, 1.0);
         assert_eq!(secs(found), Some(10.0));
     }
 }

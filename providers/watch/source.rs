@@ -13,7 +13,7 @@ use crate::{Answer, Gap, ResolveError};
 pub(super) async fn run(mut state: Update, shared: Shared, sender: Sender<Update>) {
     let Shared { registry, io, .. } = &shared;
     let bounds = Bounds {
-        least: registry.pace(&state.query).interval,
+        min: registry.pace(&state.query).interval,
         refresh: shared.refresh,
     };
     let mut reported: Option<Update> = None;
@@ -31,7 +31,7 @@ pub(super) async fn run(mut state: Update, shared: Shared, sender: Sender<Update
             let outcome = registry.resolve(&state.query, io, &shared.limits).await;
             let is_complete = outcome.as_ref().is_ok_and(Answer::is_complete);
             failures = if is_complete { 0 } else { failures + 1 };
-            let delay = pace::pause(outcome.as_ref(), failures, bounds, io.clock().chance());
+            let delay = pace::delay(outcome.as_ref(), failures, bounds, io.clock().chance());
             match outcome {
                 Ok(answer) => apply(&mut state, answer, &shared).await,
                 Err(error) => (state.error, state.gaps) = (Some(error), Vec::new()),

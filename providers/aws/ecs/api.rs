@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 use crate::{Kind, Pages, ResolveError};
 
 use super::super::NAME;
-use super::super::door::{Door, Signed};
 use super::super::regions::Part;
+use super::super::transport::{Signed, Transport};
 use super::BATCH;
 
 /// The beginning of the header `X-Amz-Target`.
@@ -50,16 +50,16 @@ impl<'a> Api<'a> {
             Some(base) => base,
             None => of_region(part).await?,
         };
-        let url = part.door.rest(&base).await?.base().clone();
+        let url = part.transport.rest(&base).await?.base().clone();
         let part = part.clone();
         Ok(Self { part, url })
     }
 
     /// A copy of this client that gets only a fraction of the remaining time.
     pub(super) fn share(&self, of: u32) -> Self {
-        let door = &self.part.door;
+        let transport = &self.part.transport;
         let mut share = self.clone();
-        share.part.door = door.within(door.left() / of.max(1));
+        share.part.transport = transport.within(transport.left() / of.max(1));
         share
     }
 
@@ -67,23 +67,23 @@ impl<'a> Api<'a> {
     pub(super) async fn all<L: List>(
         &self,
         operation: &'static str,
-        mut asked: Value,
+        mut input: Value,
     ) -> Result<Vec<String>, ResolveError> {
-        let rest = self.part.door.rest(self.url.as_str()).await?;
+        let rest = self.part.transport.rest(self.url.as_str()).await?;
         let mut pages = Pages::new(&rest, operation);
         let mut found = Vec::new();
         loop {
-            if let Some(asked) = asked.as_object_mut() {
-                asked.insert("maxResults".to_owned(), json!(BATCH));
+            if let Some(input) = input.as_object_mut() {
+                input.insert("maxResults".to_owned(), json!(BATCH));
             }
-            let (names, next) = self.ask::<L>(operation, &asked).await?.parts();
+            let (names, next) = self.ask::<L>(operation, &input).await?.parts();
             found.extend(names);
             let Some(next) = next.filter(|next| !next.is_empty()) else {
                 return Ok(found);
             };
             pages.turn(&next)?;
-            if let Some(asked) = asked.as_object_mut() {
-                asked.insert("nextToken".to_owned(), json!(next));
+            if let Some(input) = input.as_object_mut() {
+                input.insert("nextToken".to_owned(), json!(next));
             }
         }
     }
@@ -92,16 +92,16 @@ impl<'a> Api<'a> {
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         operation: &'static str,
-        asked: &Value,
+        input: &Value,
     ) -> Result<T, ResolveError> {
         let account = self.part.account;
         let credentials = account.credentials().await;
-        let door = &self.part.door;
-        let ask = || self.once(operation, asked, &credentials);
-        match door.in_time(ask).await {
+        let transport = &self.part.transport;
+        let ask = || self.once(operation, input, &credentials);
+        match transport.retry_on_skew(ask).await {
             Err(error) if error.kind() == Kind::Credentials => {
                 let others = account.renewed(&credentials).await?.ok_or(error)?;
-                self.once(operation, asked, &others).await
+                self.once(operation, input, &others).await
             }
             outcome => outcome,
         }
@@ -110,14 +110,14 @@ impl<'a> Api<'a> {
     async fn once<T: DeserializeOwned>(
         &self,
         operation: &'static str,
-        asked: &Value,
+        input: &Value,
         credentials: &Credentials,
     ) -> Result<T, ResolveError> {
-        let door = &self.part.door;
-        let now = door.clock().now();
-        let signed = self.signed(operation, asked, credentials, now);
-        let reply = door.send(operation, signed?).await?;
-        let rest = door.rest(self.url.as_str()).await?;
+        let transport = &self.part.transport;
+        let now = transport.clock().now();
+        let signed = self.signed(operation, input, credentials, now);
+        let reply = transport.send(operation, signed?).await?;
+        let rest = transport.rest(self.url.as_str()).await?;
         rest.post(operation, "").parse(&reply)
     }
 
@@ -125,7 +125,7 @@ impl<'a> Api<'a> {
     fn signed(
         &self,
         operation: &'static str,
-        asked: &Value,
+        input: &Value,
         credentials: &Credentials,
         now: SystemTime,
     ) -> Result<Signed, ResolveError> {
@@ -133,7 +133,7 @@ impl<'a> Api<'a> {
             let error = ResolveError::new(Kind::Internal, NAME, operation);
             error.with("cause", &cause.to_string())
         };
-        let body = asked.to_string().into_bytes();
+        let body = input.to_string().into_bytes();
         let target = format!("{TARGET}.{operation}");
         let own = [
             (CONTENT_TYPE.as_str(), "application/x-amz-json-1.1"),
@@ -151,10 +151,10 @@ impl<'a> Api<'a> {
         let bytes = SignableBody::Bytes(&body);
         let request = SignableRequest::new("POST", self.url.as_str(), own.into_iter(), bytes);
         let request = request.map_err(|error| internal(&error))?;
-        let proof = sign(request, &params.into()).map_err(|error| internal(&error))?;
-        let (proof, _signature) = proof.into_parts();
+        let signed = sign(request, &params.into()).map_err(|error| internal(&error))?;
+        let (signed, _signature) = signed.into_parts();
         let mut headers = HeaderMap::new();
-        for (name, value) in own.into_iter().chain(proof.headers()) {
+        for (name, value) in own.into_iter().chain(signed.headers()) {
             let name = HeaderName::from_bytes(name.as_bytes()).map_err(|error| internal(&error))?;
             let mut value = HeaderValue::from_str(value).map_err(|error| internal(&error))?;
             value.set_sensitive(true);
@@ -172,7 +172,7 @@ impl<'a> Api<'a> {
 
 /// The configured endpoint: from the query, or else the environment, or else the profile.
 fn endpoint(part: &Part<'_>) -> Option<String> {
-    let value = |name| part.door.lookup().io.environment().value(name);
+    let value = |name| part.transport.lookup().io.environment().value(name);
     let own = part.settings.endpoint.clone();
     own.or_else(|| value("AWS_ENDPOINT_URL_ECS"))
         .or_else(|| part.account.shared().endpoint_url().map(str::to_owned))
@@ -180,10 +180,10 @@ fn endpoint(part: &Part<'_>) -> Option<String> {
 
 /// The default endpoint. It is derived from that of EC2, which the SDK knows for every partition.
 async fn of_region(part: &Part<'_>) -> Result<String, ResolveError> {
-    let door: &Door = &part.door;
+    let transport: &Transport = &part.transport;
     let shared = part.account.shared();
     let wrong = |cause: &dyn ToString| {
-        let error = ResolveError::new(Kind::Internal, door.lookup().query.provider(), FIND);
+        let error = ResolveError::new(Kind::Internal, transport.lookup().query.provider(), FIND);
         error.with("cause", &cause.to_string())
     };
     let params = Params::builder()

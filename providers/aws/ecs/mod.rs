@@ -96,9 +96,9 @@ async fn cluster(
     }
     let arns = api.all::<Tasks>(TASKS, wanted).await?;
     for batch in arns.chunks(BATCH) {
-        let asked = json!({"cluster": name, "tasks": batch, "include": ["TAGS"]});
-        let told = api.ask(tasks::OPERATION, &asked).await?;
-        tasks::add(told, settings, seen)?;
+        let input = json!({"cluster": name, "tasks": batch, "include": ["TAGS"]});
+        let described = api.ask(tasks::OPERATION, &input).await?;
+        tasks::add(described, settings, seen)?;
     }
     Ok(())
 }

@@ -20,16 +20,17 @@ pub(super) const OPERATION: &str = "DescribeTasks";
 pub(super) const RUNNING: &str = "RUNNING";
 
 /// The states before `RUNNING`, in which a task may have no address yet.
-const BEGINNING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
+const STARTING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
 
 /// Why a running task without an address is left out.
-const SHARES: &str = "has no network interface of its own, as in the modes `bridge` and `host`";
+const NO_INTERFACE: &str =
+    "has no network interface of its own, as in the modes `bridge` and `host`";
 
 /// Why `DescribeTasks` does not return a task that ended after it was listed.
 const ENDED: &str = "MISSING";
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Told {
+pub(super) struct Described {
     tasks: Vec<Task>,
     #[serde(default)]
     failures: Vec<Failure>,
@@ -107,11 +108,15 @@ struct Interface {
 }
 
 /// Adds the tasks of a reply.
-pub(super) fn add(told: Told, settings: &Settings, seen: &mut Seen) -> Result<(), ResolveError> {
-    for task in told.tasks {
+pub(super) fn add(
+    described: Described,
+    settings: &Settings,
+    seen: &mut Seen,
+) -> Result<(), ResolveError> {
+    for task in described.tasks {
         seen.add(instance(task, settings)?);
     }
-    for failure in told.failures {
+    for failure in described.failures {
         if failure.reason != ENDED {
             let error = failure::shape(OPERATION, "does not tell of a task that it listed");
             let error = error.with("reason", &failure.reason);
@@ -159,8 +164,8 @@ fn unwanted(task: &Task, settings: &Settings, has_no_address: bool) -> Option<St
     let state = task.last_status.as_deref().unwrap_or_default();
     match state {
         _ if !has_no_address => None,
-        state if BEGINNING.contains(&state) => Some(format!("is {state} and has no address yet")),
-        _ => Some(SHARES.to_owned()),
+        state if STARTING.contains(&state) => Some(format!("is {state} and has no address yet")),
+        _ => Some(NO_INTERFACE.to_owned()),
     }
 }
 

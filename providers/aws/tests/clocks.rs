@@ -33,9 +33,9 @@ fn signed(asked: &Asked) -> SystemTime {
 fn at(now: SystemTime, code: &'static str) -> Cloud {
     Cloud::new(move |asked| {
         let signed = signed(asked);
-        let apart = signed.duration_since(now);
-        let apart = apart.unwrap_or_else(|error| error.duration());
-        if apart > TOLERANCE {
+        let skew = signed.duration_since(now);
+        let skew = skew.unwrap_or_else(|error| error.duration());
+        if skew > TOLERANCE {
             let body = match asked.action() {
                 "ListTasks" => format!(r#"{{"__type":"{code}","message":"no"}}"#),
                 _ => format!(

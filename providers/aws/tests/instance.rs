@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{MethodRouter, get, put};
 use tokio::net::TcpListener;
 
-use super::super::door::Door;
+use super::super::transport::Transport;
 use super::cloud::{Cloud, Play, good, refusal};
 use super::process::{ask_in, ask_in_child, signer};
 use super::{THREE, three};
@@ -146,13 +146,13 @@ async fn a_token_that_gets_lost_on_the_way_is_waited_for_once() {
     let query = Query::parse("provider=aws tag_key=role tag_value=server").unwrap();
     let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(cloud.clone());
     let limits = Limits::default();
-    let door = Door::open(Lookup {
+    let transport = Transport::open(Lookup {
         query: &query,
         io: &io,
         limits: &limits,
     });
     for _service in 0..2 {
-        let config = ProviderConfig::without_region().with_http_client(door.chain());
+        let config = ProviderConfig::without_region().with_http_client(transport.chain());
         let service = imds::Client::builder().configure(&config);
         let service = service.endpoint("http://169.254.169.254").unwrap().build();
         let region = service.get("/latest/meta-data/placement/region").await;

@@ -48,8 +48,9 @@ pub(super) async fn ask(
         let answers = join_all(asked).await;
         let is_over = |answer: &Result<_, Miss>| matches!(answer, Ok(_) | Err(Miss::Unknown(_)));
         if answers.iter().any(is_over) {
-            let told = |answer: Result<_, Miss>| answer.map_err(|miss| miss.told(owned()));
-            return answers.into_iter().map(told).collect();
+            let into_error =
+                |answer: Result<_, Miss>| answer.map_err(|miss| miss.into_error(owned()));
+            return answers.into_iter().map(into_error).collect();
         }
         has_name |= answers.iter().any(|one| matches!(one, Err(Miss::NoRecord)));
     }
@@ -58,7 +59,7 @@ pub(super) async fn ask(
     } else {
         Miss::NoName
     };
-    vec![Err(miss.told(owned()))]
+    vec![Err(miss.into_error(owned()))]
 }
 
 /// The complete names that may be meant, in the order in which they are tried.
@@ -181,7 +182,7 @@ fn data(data: &RData) -> Option<RecordData> {
 
 impl Miss {
     /// The public error for this host.
-    fn told(self, host: String) -> DnsError {
+    fn into_error(self, host: String) -> DnsError {
         match self {
             Self::NoName => DnsError::NoName { host },
             Self::NoRecord => DnsError::NoAddress { host },

@@ -15,13 +15,13 @@ const CONFIG: &str = include_str!("../testdata/kubeconfig.yaml");
 
 /// Records requests, and answers with an empty list.
 #[derive(Debug, Default, Clone)]
-struct Door {
+struct Recorder {
     asked: Arc<Mutex<Vec<Request>>>,
     ran: Arc<Mutex<Vec<Command>>>,
     output: Output,
 }
 
-impl Http for Door {
+impl Http for Recorder {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
         self.asked.lock().unwrap().push(request);
         let reply = Reply {
@@ -33,7 +33,7 @@ impl Http for Door {
     }
 }
 
-impl Exec for Door {
+impl Exec for Recorder {
     fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
         self.ran.lock().unwrap().push(command);
         Box::pin(std::future::ready(Ok(self.output.clone())))
@@ -49,7 +49,7 @@ struct Asked {
     identity: Option<(String, String)>,
 }
 
-impl Door {
+impl Recorder {
     async fn ask(
         &self,
         more: &str,
@@ -105,7 +105,7 @@ const ME: &[(&str, &str)] = &[("HOME", "/home/me"), ("PATH", "/bin")];
 
 #[tokio::test]
 async fn a_pod_asks_with_its_account_and_reads_the_token_anew_each_time() {
-    let door = Door::default();
+    let recorder = Recorder::default();
     let variables = &POD[..3];
     let wanted = |token: &str| Asked {
         url: "https://10.96.0.1/api/v1/namespaces/consul/pods?limit=500".to_owned(),
@@ -114,14 +114,16 @@ async fn a_pod_asks_with_its_account_and_reads_the_token_anew_each_time() {
         identity: None,
     };
     for token in ["first", "second"] {
-        let asked = door.ask("namespace=own", variables, &account(token)).await;
+        let asked = recorder
+            .ask("namespace=own", variables, &account(token))
+            .await;
         assert_eq!(asked.unwrap(), wanted(token));
     }
     let v6 = [
         ("KUBERNETES_SERVICE_HOST", "fd00::1"),
         ("KUBERNETES_SERVICE_PORT_HTTPS", "6443"),
     ];
-    let asked = door.ask("", &v6, &account("t")).await.unwrap();
+    let asked = recorder.ask("", &v6, &account("t")).await.unwrap();
     assert_eq!(
         asked.url,
         "https://[fd00::1]:6443/api/v1/namespaces/default/pods?limit=500"
@@ -130,19 +132,21 @@ async fn a_pod_asks_with_its_account_and_reads_the_token_anew_each_time() {
 
 #[tokio::test]
 async fn the_clusters_own_ca_goes_before_the_systems_and_the_querys_before_both() {
-    let door = Door::default();
+    let recorder = Recorder::default();
     let files = account("t")
         .with("/not/for/the/cluster", "roots of the system")
         .with("/mine", "my roots");
-    let asked = door.ask("", POD, &files).await.unwrap();
+    let asked = recorder.ask("", POD, &files).await.unwrap();
     assert_eq!(asked.roots.as_deref(), Some("roots"));
-    let asked = door.ask("ca_file=/mine", POD, &files).await.unwrap();
+    let asked = recorder.ask("ca_file=/mine", POD, &files).await.unwrap();
     assert_eq!(asked.roots.as_deref(), Some("my roots"));
 }
 
 #[tokio::test]
 async fn a_kubeconfig_gives_server_namespace_token_and_ca() {
-    let asked = Door::default().ask("namespace=own", ME, &config()).await;
+    let asked = Recorder::default()
+        .ask("namespace=own", ME, &config())
+        .await;
     let wanted = Asked {
         url: "https://192.168.10.190:6443/api/v1/namespaces/chisel-ns/pods?limit=500".to_owned(),
         authorization: Some("Bearer 0123".to_owned()),
@@ -154,8 +158,11 @@ async fn a_kubeconfig_gives_server_namespace_token_and_ca() {
 
 #[tokio::test]
 async fn client_certificates_come_inline_or_from_files() {
-    let door = Door::default();
-    let asked = door.ask("context=federal", ME, &config()).await.unwrap();
+    let recorder = Recorder::default();
+    let asked = recorder
+        .ask("context=federal", ME, &config())
+        .await
+        .unwrap();
     let wanted = Asked {
         url: "https://horse.example:4443/path/api/v1/namespaces/default/pods?limit=500".to_owned(),
         authorization: None,
@@ -163,7 +170,10 @@ async fn client_certificates_come_inline_or_from_files() {
         identity: Some(("-----chain-----".to_owned(), "-----key-----".to_owned())),
     };
     assert_eq!(asked, wanted);
-    let asked = door.ask("context=of-file", ME, &config()).await.unwrap();
+    let asked = recorder
+        .ask("context=of-file", ME, &config())
+        .await
+        .unwrap();
     let of_file = ("chain of file".to_owned(), "key of file".to_owned());
     assert_eq!(asked.identity, Some(of_file));
     assert_eq!(asked.authorization.as_deref(), Some("Bearer of-file"));
@@ -172,17 +182,20 @@ async fn client_certificates_come_inline_or_from_files() {
 #[tokio::test]
 async fn a_program_issues_the_credential_and_is_told_of_the_cluster() {
     let issued = r#"{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{"token":"issued","expirationTimestamp":"2026-07-01T12:00:00Z"}}"#;
-    let door = Door {
+    let recorder = Recorder {
         output: Output {
             code: Some(0),
             stdout: issued.into(),
             ..Output::default()
         },
-        ..Door::default()
+        ..Recorder::default()
     };
-    let asked = door.ask("context=of-program", ME, &config()).await.unwrap();
+    let asked = recorder
+        .ask("context=of-program", ME, &config())
+        .await
+        .unwrap();
     assert_eq!(asked.authorization.as_deref(), Some("Bearer issued"));
-    let ran = door.ran.lock().unwrap().pop().unwrap();
+    let ran = recorder.ran.lock().unwrap().pop().unwrap();
     assert_eq!(
         ran.argv,
         ["/home/me/.kube/./get-token", "--cluster", "horse"]
@@ -218,26 +231,26 @@ async fn a_program_that_speaks_to_the_cluster_itself_gets_all_that_it_needs() {
             - {name: other, extension: {}}
             - {name: client.authentication.k8s.io/exec, extension: {audience: a, port: 7}}
         ";
-    let door = Door {
+    let recorder = Recorder {
         output: Output {
             code: Some(0),
             stdout: r#"{"status":{"token":"issued"}}"#.into(),
             ..Output::default()
         },
-        ..Door::default()
+        ..Recorder::default()
     };
     let files = FakeFiles::default()
         .with("/k/config", config)
         .with("/k/ca.crt", "roots");
     let more = "kubeconfig=/k/config proxy=http://proxy.example ca_file=/k/ca.crt";
     // An HTTP client that cannot verify the name must not get the token.
-    let error = door.ask(more, ME, &files).await.unwrap_err();
+    let error = recorder.ask(more, ME, &files).await.unwrap_err();
     assert!(
         format!("{error:?}").contains("TLS server name"),
         "{error:?}"
     );
-    assert!(door.asked.lock().unwrap().is_empty());
-    let ran = door.ran.lock().unwrap().pop().unwrap();
+    assert!(recorder.asked.lock().unwrap().is_empty());
+    let ran = recorder.ran.lock().unwrap().pop().unwrap();
     let told: Value = serde_json::from_str(&ran.environment["KUBERNETES_EXEC_INFO"]).unwrap();
     let wanted = json!({
         "server": "https://horse.example",
@@ -265,16 +278,16 @@ async fn a_list_of_kubeconfigs_counts_as_one_and_the_first_of_a_name_wins() {
              clusters: [{name: c, cluster: {server: 'https://b.example', certificate-authority: ca}}]}",
         )
         .with("/b/ca", "roots of b");
-    let door = Door::default();
+    let recorder = Recorder::default();
     let list = [("KUBECONFIG", "/a/config:/gone::/b/config")];
-    let asked = door.ask("", &list, &files).await.unwrap();
+    let asked = recorder.ask("", &list, &files).await.unwrap();
     assert_eq!(asked.authorization.as_deref(), Some("Bearer of-a"));
     assert_eq!(asked.roots.as_deref(), Some("roots of b"));
     for (list, told) in [
         ("/gone:/lost", "/lost"),
         ("/a/config:/gone", "has no context `c`"),
     ] {
-        let error = door.ask("", &[("KUBECONFIG", list)], &files).await;
+        let error = recorder.ask("", &[("KUBECONFIG", list)], &files).await;
         let error = error.unwrap_err().to_string();
         assert!(error.contains(told), "{error}");
     }
@@ -299,11 +312,11 @@ async fn a_program_that_fails_is_told_with_its_words_and_without_its_secrets() {
             stdout: stdout.into(),
             stderr: stderr.into(),
         };
-        let door = Door {
+        let recorder = Recorder {
             output,
-            ..Door::default()
+            ..Recorder::default()
         };
-        let error = door.ask("context=of-program", ME, &config()).await;
+        let error = recorder.ask("context=of-program", ME, &config()).await;
         let error = error.unwrap_err();
         assert_eq!(error.kind(), Kind::Credentials);
         let text = error.to_string();
@@ -315,12 +328,12 @@ async fn a_program_that_fails_is_told_with_its_words_and_without_its_secrets() {
     }
     let always = CONFIG.replace("IfAvailable", "Always");
     let files = FakeFiles::default().with("/k", always);
-    let door = Door::default();
-    let error = door
+    let recorder = Recorder::default();
+    let error = recorder
         .ask("context=of-program kubeconfig=/k", ME, &files)
         .await;
     assert!(error.unwrap_err().to_string().contains("nobody is there"));
-    assert!(door.ran.lock().unwrap().is_empty());
+    assert!(recorder.ran.lock().unwrap().is_empty());
 }
 
 #[tokio::test]
@@ -336,8 +349,8 @@ async fn a_kubeconfig_that_is_named_and_broken_never_becomes_the_pods_account() 
         ("", POD),
     ];
     for (more, variables) in rows {
-        let door = Door::default();
-        let error = door.ask(more, variables, &files).await.unwrap_err();
+        let recorder = Recorder::default();
+        let error = recorder.ask(more, variables, &files).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Credentials, "{more}");
         assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
     }
@@ -345,26 +358,26 @@ async fn a_kubeconfig_that_is_named_and_broken_never_becomes_the_pods_account() 
 
 #[tokio::test]
 async fn neither_home_nor_kubeconfig_is_needed_in_a_pod() {
-    let door = Door::default();
-    let asked = door.ask("", &POD[..2], &account("t")).await.unwrap();
+    let recorder = Recorder::default();
+    let asked = recorder.ask("", &POD[..2], &account("t")).await.unwrap();
     assert_eq!(asked.authorization.as_deref(), Some("Bearer t"));
-    let error = door.ask("", &[], &account("t")).await.unwrap_err();
+    let error = recorder.ask("", &[], &account("t")).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
     assert!(error.to_string().contains("this is no pod"), "{error}");
 }
 
 #[tokio::test]
 async fn the_check_of_certificates_is_never_turned_off() {
-    let door = Door::default();
+    let recorder = Recorder::default();
     let files = config().with("/mine", "my roots");
-    let error = door.ask("context=blind", ME, &files).await.unwrap_err();
+    let error = recorder.ask("context=blind", ME, &files).await.unwrap_err();
     assert!(
         error
             .to_string()
             .contains("name the server's CA by `ca_file`"),
         "{error}"
     );
-    let asked = door
+    let asked = recorder
         .ask("context=blind ca_file=/mine", ME, &files)
         .await
         .unwrap();
@@ -373,17 +386,17 @@ async fn the_check_of_certificates_is_never_turned_off() {
 
 #[tokio::test]
 async fn a_token_of_the_query_goes_before_the_kubeconfigs() {
-    let door = Door::default();
+    let recorder = Recorder::default();
     let files = config().with("/run/token", "mine\n");
     for more in ["token=mine", "token_file=/run/token"] {
-        let asked = door
+        let asked = recorder
             .ask(&format!("context=of-file {more}"), ME, &files)
             .await;
         let asked = asked.unwrap();
         assert_eq!(asked.authorization.as_deref(), Some("Bearer mine"));
         assert_eq!(asked.identity, None);
     }
-    let asked = door.ask("context=plain", ME, &files).await.unwrap();
+    let asked = recorder.ask("context=plain", ME, &files).await.unwrap();
     assert_eq!(asked.authorization, None);
     assert!(
         asked.url.starts_with("http://127.0.0.1:8001/api"),

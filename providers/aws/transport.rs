@@ -1,9 +1,9 @@
 //! Sends all requests of a lookup, those of Amazon's SDK and those of this crate.
 //!
 //! It holds clones of the lookup's [`Io`], because the SDK keeps its HTTP client as long as it
-//! likes. Calls of the API ([`Door::calls`]) are repeated and limited like every other call of this
+//! likes. Calls of the API ([`Transport::calls`]) are repeated and limited like every other call of this
 //! crate, so the SDK does not repeat them. Requests of the SDK's chain of credentials
-//! ([`Door::chain`]) are sent once, because the chain has its own pauses and limits.
+//! ([`Transport::chain`]) are sent once, because the chain has its own pauses and limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,33 +23,33 @@ use reqwest::{Method, Url};
 use crate::{Io, Kind, Limits, Lookup, Query, Reply, ResolveError, Rest, Secret, element};
 
 use super::clock::Clock;
-use super::failure::{NAME_OF_REQUEST, judge};
+use super::failure::{REQUEST_ID_HEADER, judge};
 use super::{NAME, chain};
 
 /// Access to Amazon within the time limit of one lookup.
 #[derive(Debug, Clone)]
-pub(super) struct Door {
+pub(super) struct Transport {
     query: Query,
     io: Io,
     limits: Limits,
     /// When the time limit of the lookup, or of this part of it, ends.
     until: Duration,
     /// Whether a host that the chain of credentials asked did not answer in time.
-    is_silent: Arc<AtomicBool>,
+    has_timed_out: Arc<AtomicBool>,
     /// Whether the instance's metadata service returned no token.
     lacks_token: Arc<AtomicBool>,
     /// The clock for signatures.
     clock: Clock,
 }
 
-impl Door {
+impl Transport {
     pub(super) fn open(lookup: Lookup<'_>) -> Self {
         Self {
             query: lookup.query.clone(),
             io: lookup.io.clone(),
             limits: *lookup.limits,
             until: lookup.io.clock().elapsed() + lookup.limits.deadline,
-            is_silent: Arc::default(),
+            has_timed_out: Arc::default(),
             lacks_token: Arc::default(),
             clock: Clock::new(lookup.io.clone()),
         }
@@ -69,14 +69,14 @@ impl Door {
     }
 
     /// Records that a host did not answer.
-    pub(super) fn note_silence(&self) {
-        self.is_silent.store(true, Ordering::Relaxed);
+    pub(super) fn note_timeout(&self) {
+        self.has_timed_out.store(true, Ordering::Relaxed);
     }
 
     /// Whether a host that the chain of credentials asked did not answer in time. The chain itself
     /// does not report this: it treats the machine as one without credentials.
-    pub(super) fn is_silent(&self) -> bool {
-        self.is_silent.load(Ordering::Relaxed)
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.has_timed_out.load(Ordering::Relaxed)
     }
 
     /// Records that the instance's metadata service gave no token.
@@ -95,7 +95,7 @@ impl Door {
     }
 
     /// Runs a signed request, and repeats it if the refusal corrected the clock.
-    pub(super) async fn in_time<T, F: Future<Output = Result<T, ResolveError>>>(
+    pub(super) async fn retry_on_skew<T, F: Future<Output = Result<T, ResolveError>>>(
         &self,
         ask: impl Fn() -> F,
     ) -> Result<T, ResolveError> {
@@ -125,8 +125,11 @@ impl Door {
 
     /// The SDK's HTTP client for one kind of call.
     pub(super) fn calls(&self, operation: &'static str) -> Calls {
-        let door = self.clone();
-        Calls { door, operation }
+        let transport = self.clone();
+        Calls {
+            transport,
+            operation,
+        }
     }
 
     /// The SDK's HTTP client for its chain of credentials.
@@ -155,7 +158,7 @@ impl Door {
         if judge(&reply) == Some(Kind::Credentials) {
             self.clock.learn(&reply);
         }
-        let id = reply.header(NAME_OF_REQUEST).map(str::to_owned);
+        let id = reply.header(REQUEST_ID_HEADER).map(str::to_owned);
         let id = id.or_else(|| element(&reply.body, "RequestID").map(str::to_owned));
         call.accept(reply).map_err(|error| match id {
             Some(id) => error.with("request id", &id),
@@ -214,7 +217,7 @@ pub(super) fn to_sdk(reply: Reply) -> Result<HttpResponse, ResolveError> {
 /// The SDK's HTTP client for one kind of call.
 #[derive(Debug, Clone)]
 pub(super) struct Calls {
-    door: Door,
+    transport: Transport,
     operation: &'static str,
 }
 
@@ -230,9 +233,18 @@ impl HttpClient for Calls {
 
 impl HttpConnector for Calls {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let Self { door, operation } = self.clone();
+        let Self {
+            transport,
+            operation,
+        } = self.clone();
         HttpConnectorFuture::new(async move {
-            let sent = async { to_sdk(door.send(operation, Signed::from_sdk(request)?).await?) };
+            let sent = async {
+                to_sdk(
+                    transport
+                        .send(operation, Signed::from_sdk(request)?)
+                        .await?,
+                )
+            };
             let sent: Result<HttpResponse, ResolveError> = sent.await;
             sent.map_err(|error| ConnectorError::other(Box::new(error), None))
         })

@@ -13,13 +13,13 @@ use tokio::time::timeout;
 
 use crate::{Environment, Kind, ResolveError};
 
-use super::door::Door;
-use super::failure::HOPS;
+use super::failure::HOP_LIMIT_HINT;
+use super::transport::Transport;
 use super::{NAME, task};
 
 /// The time for a reply of the instance's metadata service. Chosen: it answers within milliseconds, or
 /// after two seconds if its token is lost (see [`super::chain`]).
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The variables of Amazon's programs, in their order.
 const VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
@@ -32,16 +32,19 @@ const POD: [&str; 2] = [
 ];
 
 /// A region, and the origin of its name.
-pub(super) type Home = (String, &'static str);
+pub(super) type Found = (String, &'static str);
 
 /// Finds the region.
-pub(super) async fn find(door: &Door, config: &ProviderConfig) -> Result<Home, ResolveError> {
-    let environment = door.lookup().io.environment();
+pub(super) async fn find(
+    transport: &Transport,
+    config: &ProviderConfig,
+) -> Result<Found, ResolveError> {
+    let environment = transport.lookup().io.environment();
     let named = VARIABLES.iter().find_map(|name| {
         let region = environment.value(name)?;
         Some((region, *name))
     });
-    match (task::region(door).await, &named) {
+    match (task::region(transport).await, &named) {
         (Ok(Some(region)), _) => return Ok((region, "the ECS task")),
         (Err(error), None) => return Err(error),
         (Ok(None) | Err(_), _) => {}
@@ -50,10 +53,10 @@ pub(super) async fn find(door: &Door, config: &ProviderConfig) -> Result<Home, R
     let is_pod = POD.iter().any(|name| environment.value(name).is_some());
     if is_open && !(is_pod && named.is_some()) {
         let instance = ImdsRegionProvider::builder().configure(config).build();
-        match timeout(PATIENCE, instance.region()).await {
+        match timeout(TIMEOUT, instance.region()).await {
             Ok(Some(region)) => return Ok((region.as_ref().to_owned(), "the instance")),
             Ok(None) => {}
-            Err(_elapsed) => door.note_silence(),
+            Err(_elapsed) => transport.note_timeout(),
         }
     }
     if let Some(named) = named {
@@ -69,8 +72,8 @@ pub(super) async fn find(door: &Door, config: &ProviderConfig) -> Result<Home, R
         "cause",
         "neither `region`, the metadata service, AWS_REGION nor a profile has one",
     );
-    Err(if door.is_silent() {
-        error.with("hint", HOPS)
+    Err(if transport.has_timed_out() {
+        error.with("hint", HOP_LIMIT_HINT)
     } else {
         error
     })

@@ -27,7 +27,7 @@ const REQUESTS_MAX: usize = 1_000;
 
 /// How the server answers.
 #[derive(Debug, Clone)]
-pub(super) enum Part {
+pub(super) enum Behavior {
     /// Answers with the pages of the sample.
     Good,
     /// Always answers with this bad reply.
@@ -44,26 +44,26 @@ pub(super) enum Part {
 
 #[derive(Debug)]
 struct State {
-    part: Part,
+    behavior: Behavior,
     pages: Vec<(String, String)>,
     before: Vec<(String, String)>,
     asked: AtomicUsize,
-    astray: Mutex<Vec<String>>,
+    foreign_hosts: Mutex<Vec<String>>,
     open: AtomicUsize,
 }
 
 /// The simulated server.
 #[derive(Debug, Clone)]
-pub(super) struct Stage(Arc<State>);
+pub(super) struct FakeServer(Arc<State>);
 
-impl Stage {
-    pub(super) fn new(sample: &Sample, part: Part) -> Self {
+impl FakeServer {
+    pub(super) fn new(sample: &Sample, behavior: Behavior) -> Self {
         Self(Arc::new(State {
-            part,
+            behavior,
             pages: sample.pages.clone(),
             before: sample.before.clone(),
             asked: AtomicUsize::new(0),
-            astray: Mutex::default(),
+            foreign_hosts: Mutex::default(),
             open: AtomicUsize::new(0),
         }))
     }
@@ -93,16 +93,20 @@ impl Stage {
     }
 
     /// Other hosts to which requests were sent.
-    pub(super) fn astray(&self) -> Vec<String> {
-        let astray = self.0.astray.lock();
-        astray.unwrap_or_else(PoisonError::into_inner).clone()
+    pub(super) fn foreign_hosts(&self) -> Vec<String> {
+        let foreign_hosts = self.0.foreign_hosts.lock();
+        foreign_hosts
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn answer(&self, request: &Request) -> Option<Result<Reply, HttpError>> {
         let host = request.url.host_str().unwrap_or_default().to_owned();
         if host == super::pages::ELSEWHERE {
-            let astray = self.0.astray.lock();
-            astray.unwrap_or_else(PoisonError::into_inner).push(host);
+            let foreign_hosts = self.0.foreign_hosts.lock();
+            foreign_hosts
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(host);
         }
         let target = format!(
             "{}?{} {}",
@@ -117,20 +121,20 @@ impl Stage {
         if number > REQUESTS_MAX {
             return None;
         }
-        match &self.0.part {
-            Part::Always(bad) => bad.reply(request),
-            Part::First(bad) if number < bad.len() => bad.get(number)?.reply(request),
-            Part::Good | Part::First(_) => {
+        match &self.0.behavior {
+            Behavior::Always(bad) => bad.reply(request),
+            Behavior::First(bad) if number < bad.len() => bad.get(number)?.reply(request),
+            Behavior::Good | Behavior::First(_) => {
                 let body = fitting(&self.0.pages, &target);
                 let none = || json(404, "{\"message\":\"the sample has no page for this\"}");
                 Some(Ok(body.map_or_else(none, |body| json(200, body))))
             }
-            Part::Body(body) => Some(Ok(json(200, body))),
-            Part::Numbered(body, next) => {
+            Behavior::Body(body) => Some(Ok(json(200, body))),
+            Behavior::Numbered(body, next) => {
                 let numbered = body.replace(next, &format!("{next}{number}"));
                 Some(Ok(json(200, &numbered)))
             }
-            Part::Repeat => Some(Ok(json(403, &repeated(request)))),
+            Behavior::Repeat => Some(Ok(json(403, &repeated(request)))),
         }
     }
 }
@@ -166,7 +170,7 @@ fn repeated(request: &Request) -> String {
 
 /// Counts a request while it is in progress.
 #[derive(Debug)]
-struct Open(Stage);
+struct Open(FakeServer);
 
 impl Drop for Open {
     fn drop(&mut self) {
@@ -174,7 +178,7 @@ impl Drop for Open {
     }
 }
 
-impl Http for Stage {
+impl Http for FakeServer {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
         self.0.open.fetch_add(1, Ordering::SeqCst);
         let open = Open(self.clone());
@@ -195,14 +199,14 @@ impl Subject<'_> {
     pub(super) async fn ask(
         &self,
         text: &str,
-        stage: &Stage,
+        server: &FakeServer,
         limits: Limits,
     ) -> Result<Answer, ResolveError> {
         let text = format!("{text} endpoint=http://{HOST}");
         let query = self.parse(&text).map_err(|error| {
             ResolveError::new(crate::Kind::Query, self.provider.name(), "parse").with_source(error)
         })?;
-        let io = stage.io(self.sample);
+        let io = server.io(self.sample);
         self.registry.resolve(&query, &io, &limits).await
     }
 }
