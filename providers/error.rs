@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use crate::grammar::is_plain;
 
-/// The longest text of an API that is copied into an error, in characters. Chosen: three lines.
+/// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
 
-/// The longest pause that an API can ask for. Chosen: Azure asks for 20 minutes, and a reply that
-/// asks for a day must not stop an agent.
+/// Maximum delay that an API can request. Azure asks for 20 minutes, and a response that asks for a
+/// day must not stop an agent.
 const PAUSE_MAX: Duration = Duration::from_mins(30);
 
 /// The name of the detail with the HTTP status. It is present if the API answered.
@@ -38,7 +38,7 @@ pub enum Kind {
     Unavailable,
     /// No answer within the deadline.
     Timeout,
-    /// The reply does not have the form of the API: wrong structure, too large, or pages without
+    /// The response does not have the form of the API: wrong structure, too large, or pages without
     /// end.
     Answer,
     /// A bug in this crate.
@@ -46,7 +46,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind as a word, such as `throttled`.
+    /// A short description, such as `throttled`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Query => "the query cannot be right",
@@ -67,7 +67,7 @@ impl Kind {
 pub enum Retry {
     /// Trying again cannot succeed before the query is changed.
     Never,
-    /// After a pause that the caller chooses.
+    /// After a delay that the caller chooses.
     Backoff,
     /// Not before this time has passed, because the API asked for it; at most half an hour.
     After(Duration),
@@ -113,7 +113,7 @@ impl ResolveError {
         self
     }
 
-    /// Adds the pause that the API asked for.
+    /// Adds the delay that the API asked for.
     #[must_use]
     pub fn with_pause(mut self, pause: Duration) -> Self {
         self.pause = Some(pause.min(PAUSE_MAX));

@@ -24,7 +24,7 @@ pub struct Key {
     pub variable: Option<&'static str>,
     /// The allowed values; empty if any value is allowed.
     pub choices: &'static [&'static str],
-    /// Checks the value. The error is a phrase that follows the name of the key.
+    /// Checks the value. The error message is printed after the key's name.
     pub check: Option<Check>,
     /// The meaning and the default, on one line, for help and README.
     pub doc: &'static str,
@@ -94,7 +94,7 @@ impl Key {
         self
     }
 
-    /// Adds a check of the value. Its error is a phrase that follows the name of the key.
+    /// Adds a check of the value. Its error message is printed after the key's name.
     #[must_use]
     pub const fn checked(mut self, check: Check) -> Self {
         self.check = Some(check);
@@ -124,7 +124,7 @@ pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Resu
     Err(format!("is {first}a list of {known}, not `{wrong}`"))
 }
 
-/// The most names that are suggested for an unknown one.
+/// Maximum number of suggestions for an unknown name.
 const SUGGESTIONS_MAX: usize = 3;
 
 /// The valid names that are most similar to a misspelt one, best first. If none is similar, all

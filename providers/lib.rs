@@ -19,7 +19,7 @@
 //! # How to add a provider
 //!
 //! 1. Create `providers/<name>/mod.rs`, named as in `provider=<name>`, and mention it twice below:
-//!    `mod <name>;` and `&<name>::<Type>,` in [`PROVIDERS`]. Nothing else outside the folder
+//!    `mod <name>;` and `&<name>::<Type>,` in [`PROVIDERS`]. Nothing else outside the directory
 //!    changes.
 //! 2. Declare the keys as data: `const KEYS: &[Key]`, sorted by name. [`Key::secret`] masks the
 //!    value, and [`Lookup::secret`] also reads the file of a key `<key>_file`. [`Key::variable`]
@@ -41,13 +41,13 @@
 //!    addresses of further interfaces with [`Address::spare`]. Report stopped instances too, with
 //!    [`Instance::drop_because`]. The caller chooses by `addr`, `addr_type`, `network`, `port` and
 //!    [`Provider::order`], sorts, removes duplicates, and leaves out instances without a suitable
-//!    address. If the provider itself chose a region or project, name it with [`Io::searched`],
-//!    so that an empty answer can say where was searched.
+//!    address. If the provider itself chose a region or project, name it with [`Io::searched`], so
+//!    that an empty answer can name what was searched.
 //! 6. If a part cannot be read, such as a zone or region, add a [`Seen::gap`] and continue with the
 //!    next one. Give each part its share of the time with [`Rest::within`], so that one that hangs
 //!    does not use all of it. Return `Err` for an error that ends the lookup, and never an empty
 //!    list instead. If the vendor says how long a part stays valid, pass it on with
-//!    [`Seen::fresh_for`]. A provider that reads files lists their folders in
+//!    [`Seen::fresh_for`]. A provider that reads files lists their directories in
 //!    [`Provider::folders`].
 //! 7. Do not log, start tasks, sleep or retry. Do all input and output through [`Io`].
 //! 8. Test with recorded answers in their real form (`tape/`), and check each request. The
@@ -242,8 +242,9 @@ pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
     point::picture(text, error, &tables(PROVIDERS))
 }
 
-/// The folders in which a change may change the answer to a query; empty if the answer does not
-/// come from files. Watch these folders rather than the files, because files are often replaced.
+/// The directories in which a change may change the answer to a query; empty if the answer does not
+/// come from files. Watch these directories rather than the files, because files are often
+/// replaced.
 pub fn folders(query: &Query) -> Vec<PathBuf> {
     find(query.provider(), PROVIDERS).map_or_else(Vec::new, |provider| provider.folders(query))
 }
@@ -254,15 +255,15 @@ pub fn cost(query: &Query) -> Cost {
     find(query.provider(), PROVIDERS).map_or(Cost::Calls, Provider::cost)
 }
 
-/// How often the API of a query may be asked. For an unknown provider, there is no limit.
+/// How often the API of a query may be queried. For an unknown provider, there is no limit.
 pub fn pace(query: &Query) -> Pace {
     find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
 }
 
-/// Masks secrets in any text, and puts it on one line. For a config string, valid or not, it shows
-/// the names of keys, and the values that are not secret according to the provider's table, without
-/// users and query strings of URLs; everything else becomes `****`. For other texts, such as an
-/// address, it masks what follows a `=` or the name of a secret, and the same parts of URLs.
+/// Masks secrets in any string, and puts it on one line. For a config string, valid or not, it
+/// shows the names of keys, and the values that are not secret according to the provider's table,
+/// without users and query strings of URLs; everything else becomes `****`. For other strings, such
+/// as an address, it masks what follows a `=` or the name of a secret, and the same parts of URLs.
 pub fn redact(text: &str) -> String {
     redact_as(text, grammar::MASK)
 }
@@ -281,7 +282,7 @@ pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
 /// Resolves a query within the default [`Limits`].
 ///
 /// # Errors
-/// [`ResolveError`] if nothing could be read, or if a reply did not have the form of the API.
+/// [`ResolveError`] if nothing could be read, or if a response did not have the form of the API.
 ///
 /// # Cancel safety
 /// Dropping the future ends the lookup and leaves nothing behind.
@@ -302,7 +303,8 @@ pub async fn resolve_within(
 }
 
 /// Returns all addresses of a host name, IPv4 and IPv6, within the default time limit. An IP
-/// address is returned as it is. If the lookup of one address family fails, that is a gap.
+/// address is returned as it is. If the lookup of one address family fails, the answer has a
+/// [`Gap`].
 ///
 /// # Errors
 /// [`ResolveError`] if there is no address or the resolver does not answer; never an empty list.

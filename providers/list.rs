@@ -3,7 +3,7 @@
 //!
 //! This module does no I/O. The format of the groups:
 //! <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026. A single wrong entry makes
-//! the whole list invalid. An error is a phrase that follows `the list`.
+//! the whole list invalid. Error messages are printed after the words `the list`.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,7 @@ where
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Scalar {
-    /// A text.
+    /// A string.
     Text(String),
     /// A whole number.
     Number(i64),

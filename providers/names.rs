@@ -10,8 +10,8 @@ use crate::keys::Key;
 use crate::provider::{Limits, Lookup};
 use crate::{Answer, Contact, Gap, Host, Io, Kind, ResolveError, place};
 
-/// How many names are looked up at the same time. Chosen: the name server of a small network can
-/// handle it.
+/// How many names are looked up at the same time. The limit protects the name servers of small
+/// networks.
 pub(crate) const TOGETHER: usize = 16;
 
 /// IPv4 and IPv6.
@@ -28,7 +28,7 @@ pub(crate) const RESOLVER: Key = Key::optional(
 pub(crate) const TYPE: Key =
     Key::optional("type", "`A`, `AAAA` or `A+AAAA` (default)").choices(&["A", "AAAA", "A+AAAA"]);
 
-/// The key for the least number of records.
+/// The key for the minimum number of records.
 pub(crate) const MIN_RECORDS: Key = Key::optional(
     "min_records",
     "fewer records than this are a gap; with 0 no record is an empty answer and no gap",
@@ -124,7 +124,7 @@ pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> Resolve
         .with_source(error)
 }
 
-/// The least number of records that the query wants, if it has one.
+/// The value of `min_records`, if the query has it.
 pub(crate) fn min_records(lookup: Lookup<'_>) -> Option<usize> {
     lookup.query.value(MIN_RECORDS.name)?.parse().ok()
 }

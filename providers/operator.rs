@@ -124,7 +124,7 @@ fn replies() -> Vec<(&'static str, Take)> {
     ]
 }
 
-/// The vendors' own error replies for an unknown key and for an expired token.
+/// The vendors' own error responses for an unknown key and for an expired token.
 async fn of_vendors(page: &mut String) {
     let unknown = r#"{"id":"Unauthorized","message":"Unable to authenticate you"}"#;
     let expired = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"Unauthorized","reason":"Unauthorized","code":401}"#;

@@ -57,7 +57,7 @@ pub const LOGIN_KEYS: &[Key] = &[
     ),
 ];
 
-/// The longest PEM file. Chosen: all root certificates of a system take 220 KiB.
+/// Maximum size of a PEM file. All root certificates of a system take 220 KiB.
 const PEM_BYTES_MAX: usize = 4 << 20;
 
 /// Checks a base URL, which has only scheme, host, port and path.

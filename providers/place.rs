@@ -6,10 +6,10 @@ use std::net::IpAddr;
 
 use crate::Host;
 
-/// The longest name in DNS.
+/// Maximum length of a DNS name.
 const NAME_CHARS_MAX: usize = 253;
 
-/// Parses a host with an optional port. The error is a phrase that follows the name of the key.
+/// Parses a host with an optional port. The error message is printed after the key's name.
 pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
     let wrong = || format!("has `{text}`, which is no address or name with an optional port");
     if let Ok(ip) = text.parse() {
@@ -37,7 +37,7 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
             Err(wrong())
         };
     }
-    // A final dot means that the name is complete, and must be kept.
+    // A final dot means that the name is fully qualified, and must be kept.
     if is_name(host.strip_suffix('.').unwrap_or(host)) {
         Ok((Host::Name(host.to_owned()), port))
     } else {

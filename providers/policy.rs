@@ -112,8 +112,8 @@ impl AddressPolicy {
         }
     }
 
-    /// The result for an instance without a suitable address. It is left out, or is a gap if the
-    /// vendor reports an invalid address.
+    /// The result for an instance without a suitable address. The instance is left out; if the
+    /// vendor reported an invalid address, the answer also counts as incomplete.
     fn without(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         if let Some(host) = hosts.find(|host| is_unusable(host)) {

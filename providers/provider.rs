@@ -42,8 +42,8 @@ pub trait Provider: fmt::Debug + Send + Sync {
         &[]
     }
 
-    /// The folders to watch for changes of the answer; empty if it does not come from files. A path
-    /// may be relative, and its folder may not exist yet.
+    /// The directories to watch for changes of the answer; empty if it does not come from files. A
+    /// path may be relative, and its directory may not exist yet.
     #[expect(unused_variables, reason = "most read no files")]
     fn folders(&self, query: &Query) -> Vec<PathBuf> {
         Vec::new()
@@ -54,7 +54,7 @@ pub trait Provider: fmt::Debug + Send + Sync {
         Cost::Calls
     }
 
-    /// How often the API of the query may be asked. By default, there is no limit.
+    /// How often the API of the query may be queried. By default, there is no limit.
     #[expect(unused_variables, reason = "most have one pace for every query")]
     fn pace(&self, query: &Query) -> Pace {
         Pace::default()
@@ -86,20 +86,20 @@ pub enum Cost {
     Calls,
 }
 
-/// How often an API may be asked, for callers that ask repeatedly. Pauses that the API itself asks
-/// for are kept in any case.
+/// How often an API may be queried, for callers that poll. A delay that the API itself requests is
+/// always respected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Pace {
-    /// Least time between two lookups of one agent; zero means no limit. Choose it so that three
-    /// agents with this interval stay within the quota. If there are more agents, each waits
+    /// Minimum interval between two lookups of one agent; zero means no limit. Choose it so that
+    /// three agents with this interval stay within the quota. If there are more agents, each waits
     /// longer.
     pub interval: Duration,
-    /// Pause after the API refused the credentials, for vendors that lock out callers who try
-    /// again; at most half an hour. Zero: the usual pause.
+    /// Delay after the API refused the credentials, for vendors that lock out callers who try
+    /// again; at most half an hour. Zero: the usual delay.
     pub refused: Duration,
 }
 
-/// The description of a provider. Each text has one or a few lines, without Markdown except
+/// The description of a provider. Each string has one or a few lines, without Markdown except
 /// backticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct About {
@@ -124,7 +124,7 @@ pub struct Lookup<'a> {
     pub limits: &'a Limits,
 }
 
-/// The longest file with a secret. Chosen: a workload identity token has 2 KiB.
+/// Maximum size of a file with a secret. A workload identity token has 2 KiB.
 const SECRET_BYTES_MAX: usize = 64 << 10;
 
 impl Lookup<'_> {
@@ -200,9 +200,9 @@ impl Lookup<'_> {
 pub struct Limits {
     /// Time limit for all pages and retries together; 30 s by default.
     pub deadline: Duration,
-    /// The most pages that are read, in case the API's pages never end; 1,000 by default.
+    /// Maximum number of pages that are read, in case the API's pages never end; 1,000 by default.
     pub pages: usize,
-    /// The largest reply in bytes; 32 MiB by default.
+    /// Maximum response size in bytes; 32 MiB by default.
     pub body_bytes: usize,
 }
 

@@ -10,11 +10,11 @@ use crate::grammar::{self, GrammarError, Pairs, Shown};
 use crate::keys::{Key, Keys, Need, nearest};
 use crate::point;
 
-/// The longest description of a wrong value, in characters. It may repeat the value. Chosen: the
-/// longest one of this crate, a list of instance states, has 200.
+/// Maximum length of the message about an invalid value, which may quote the value. The longest
+/// message in this crate, a list of instance states, has 200 characters.
 const WHY_CHARS_MAX: usize = 400;
 
-/// Why a text is not a valid query. Trying again does not help.
+/// Why a string is not a valid query. Trying again does not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum QueryError {
@@ -134,7 +134,7 @@ impl Query {
         keys.find(|key| key.name == name)
     }
 
-    /// An error for an invalid value. `why` is a phrase that follows the key; never pass a secret.
+    /// An error for an invalid value. `why` is printed after the key's name; never pass a secret.
     pub fn refusal(&self, key: &'static str, why: impl Into<String>) -> QueryError {
         QueryError::Value {
             provider: self.provider,
@@ -171,7 +171,7 @@ impl Query {
     }
 }
 
-/// Other common names for what a provider finds.
+/// Names that users may try for a provider, each with the real name to suggest.
 const ALIASES: &[(&str, &str)] = &[
     ("do", "digitalocean"),
     ("ec2", "aws"),

@@ -74,7 +74,7 @@ fn section(provider: &dyn Provider) -> String {
     format!("{text}\n{own}")
 }
 
-/// The sections of a text by title.
+/// The sections of a string by title.
 fn sections(text: &str) -> BTreeMap<String, String> {
     let parts = text.split("\n#### ").skip(1);
     let of = |part: &str| {

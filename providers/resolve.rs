@@ -58,8 +58,8 @@ fn choose(provider: &dyn Provider, policy: &AddressPolicy, seen: Seen) -> Answer
 fn finish(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, ResolveError> {
     answer.sort_and_dedup();
     if let Some(error) = failure {
-        // If a reply does not have the form of the API, nothing from it is trusted. After any other
-        // error, the parts that were read before are valid.
+        // If a response does not have the form of the API, nothing from it is trusted. After any
+        // other error, the parts that were read before are valid.
         if answer.contacts.is_empty() || error.kind() == Kind::Answer {
             return Err(error);
         }

@@ -1,4 +1,4 @@
-//! A text that is never shown: a token, password or key.
+//! A string that is never shown: a token, password or key.
 //!
 //! This module does no I/O. Only [`Secret::reveal`] returns it, so a search for that name finds
 //! every use.
@@ -7,12 +7,12 @@ use std::fmt;
 
 use secrecy::{ExposeSecret as _, SecretString};
 
-/// A text that `Debug` shows as `****`, and that is wiped from memory when dropped.
+/// A string that `Debug` shows as `****`, and that is wiped from memory when dropped.
 #[derive(Clone)]
 pub struct Secret(SecretString);
 
 impl Secret {
-    /// Wraps a text.
+    /// Wraps a string.
     pub fn new(text: impl Into<String>) -> Self {
         Self(SecretString::from(text.into()))
     }

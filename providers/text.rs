@@ -1,7 +1,7 @@
 //! Decodes text files that were saved with any editor.
 //!
 //! Editors on Windows write a byte-order mark, UTF-16 or other line ends. The encoding is never
-//! guessed: without a byte-order mark it is UTF-8. An error is a phrase that follows the file's
+//! guessed: without a byte-order mark it is UTF-8. Error messages are printed after the file's
 //! name.
 
 use std::fmt;

@@ -21,8 +21,7 @@ pub(crate) fn rfc3339(time: SystemTime) -> String {
     format!("{year}-{month:02}-{day}T{clock}Z")
 }
 
-/// Parses a duration such as `5s` or `1m30s`. The error is a phrase that follows the name of the
-/// key.
+/// Parses a duration such as `5s` or `1m30s`. The error message is printed after the key's name.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let read = || {
         let mut seconds = 0.0;

@@ -10,13 +10,14 @@ use std::collections::HashMap;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError};
 use serde_json::{Map, Value};
 
-/// How deep lists and maps may be nested. Chosen: host lists need three levels.
+/// How deep lists and maps may be nested. Host lists need three levels.
 const DEPTH_MAX: usize = 32;
 
-/// The most values, including copies made by aliases. Chosen: ten for each of 100,000 machines.
+/// Maximum number of values, including copies made by aliases. This allows ten for each of 100,000
+/// machines.
 const VALUES_MAX: usize = 1_000_000;
 
-/// Parses a text with one document.
+/// Parses a string with one document.
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
     let mut reader = Reader::default();
     for item in Parser::new_from_str(text) {

@@ -1,5 +1,5 @@
-//! Explains an answer without contacts: which places were searched, and why the instances found there
-//! were left out.
+//! Explains an answer without contacts: which places were searched, and why the instances found
+//! there were left out.
 //!
 //! This module does no I/O. An empty answer may be right or the result of a typing error, and only
 //! a person can tell.
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::instance::shown;
 use super::{Answer, Fate, Notes};
 
-/// The most reasons that are listed, most frequent first. Chosen: they fit on one or two lines.
+/// Maximum number of reasons that are listed, most frequent first. Three fit on one or two lines.
 const REASONS_MAX: usize = 3;
 
 impl Answer {

@@ -11,8 +11,8 @@ use super::{Gap, Host};
 use crate::ResolveError;
 use crate::grammar::Shown;
 
-/// The longest text about an instance in an explanation, in characters. Chosen: Amazon and Azure
-/// have ids of 200.
+/// Maximum length of a string about an instance in an explanation, in characters. Amazon and Azure
+/// have ids of 200 characters.
 const LABEL_CHARS_MAX: usize = 300;
 
 /// One machine, pod, task, record or line, as the vendor described it.
@@ -69,7 +69,7 @@ impl Instance {
         self
     }
 
-    /// Its name in gaps and explanations: the id, or else the name, or else the first address.
+    /// The instance's name in messages: the id, or else the name, or else the first address.
     pub fn label(&self) -> String {
         let first = self
             .addresses
@@ -122,7 +122,7 @@ impl Address {
         }
     }
 
-    /// A host name. A dot at its end is kept, and means that the name is complete.
+    /// A host name. A dot at its end is kept, and means that the name is fully qualified.
     pub fn name(name: &str) -> Self {
         Self::new(Host::Name(name.to_owned()), None)
     }
@@ -212,7 +212,7 @@ const fn is_private(ip: IpAddr) -> bool {
     }
 }
 
-/// Shortens a text, which may come from the vendor, to one line of an explanation.
+/// Shortens a string, which may come from the vendor, to one line of an explanation.
 pub(super) fn shown(text: &str) -> String {
     Shown::new(text, LABEL_CHARS_MAX).to_string()
 }

@@ -24,7 +24,7 @@ use crate::ResolveError;
 pub enum Host {
     /// An IP address.
     Ip(IpAddr),
-    /// A host name. With a dot at its end it is complete, and no search list is applied.
+    /// A host name. With a dot at its end it is fully qualified, and no search list is applied.
     Name(String),
 }
 

@@ -1,4 +1,4 @@
-//! What a lookup decided by itself, kept for the person who reads its result.
+//! The choices that a provider made during a lookup, recorded to explain the result to the user.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,7 +16,8 @@ struct Lines {
 }
 
 impl Notes {
-    /// The places that the query did not name, such as `region eu-west-1 (from the instance)`.
+    /// The regions or projects that the provider chose itself, such as `region eu-west-1 (from the
+    /// instance)`.
     pub fn places(&self) -> Vec<String> {
         self.lines().places.clone()
     }

@@ -107,8 +107,8 @@ impl Account {
         self.current.lock().await.credentials.clone()
     }
 
-    /// Loads new credentials after some were refused; `None` if there are no others, or they were
-    /// already renewed once.
+    /// Loads new credentials after the API rejected `refused`, at most once per lookup. Returns
+    /// `None` if the credentials are unchanged.
     ///
     /// # Errors
     /// If they cannot be loaded.

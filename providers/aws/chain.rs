@@ -1,12 +1,13 @@
-//! HTTP for the SDK's chain of credentials: metadata services, containers and web identities.
+//! HTTP for the SDK's credential chain: metadata services, containers and web identities.
 //!
-//! Each request is sent once, within the time that the chain sets; the chain repeats requests
-//! itself. Hosts on the machine's own link are reached without a proxy, because metadata services
-//! answer only the machine itself.
+//! Each request is sent once, within the time that the chain sets; the chain retries itself. Hosts
+//! on the machine's own link are reached without a proxy, because metadata services answer only the
+//! machine itself.
 //!
-//! The chain uses only `IMDSv2`, which needs a token. In a container on an instance, the reply with
-//! the token is lost unless the hop limit is 2, and some simulations of the service have no tokens.
-//! As in go-discover, requests are then sent without a token (`IMDSv1`), if the instance allows that.
+//! The chain uses only `IMDSv2`, which needs a token. In a container on an instance, the response
+//! with the token is lost unless the hop limit is 2, and some simulations of the service have no
+//! tokens. As in go-discover, requests are then sent without a token (`IMDSv1`), if the instance
+//! allows that.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,11 +27,10 @@ use crate::{HttpError, Reply, Request, ResolveError, options};
 
 use super::transport::{Signed, Transport, to_sdk};
 
-/// The largest reply. A workload identity token has 2 KiB.
+/// Maximum response size. A workload identity token has 2 KiB.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// The time limit for a reply if the chain sets none. Chosen: a busy STS answers within two
-/// seconds.
+/// The time limit for a response if the chain sets none. A busy STS answers within two seconds.
 const TIME_DEFAULT: Duration = Duration::from_secs(5);
 
 /// The path at which the instance's metadata service returns tokens.
@@ -78,7 +78,7 @@ impl Chain {
         if request.url.path() != TOKEN_PATH || is_strict {
             let outcome = self.once(request).await;
             let has_timed_out = match &outcome {
-                // The instance requires a token, and the reply with the token was lost.
+                // The instance requires a token, and the response with the token was lost.
                 Ok(reply) => reply.status == 401 && self.transport.lacks_token(),
                 Err(error) => error.is_timeout(),
             };
@@ -132,7 +132,7 @@ fn internal(error: ResolveError) -> ConnectorError {
     ConnectorError::user(Box::new(error))
 }
 
-/// The reply to a request for a token, with the placeholder.
+/// The response to a request for a token, with the placeholder.
 fn no_token() -> Reply {
     let life = (
         HeaderName::from_static(TOKEN_TTL),

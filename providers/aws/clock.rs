@@ -41,7 +41,8 @@ impl Clock {
         *self.offset.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Corrects the time by the date of a refusal, if the difference explains the refusal.
+    /// Adopts the time in the `Date` header of a rejection, if the skew is large enough to be its
+    /// cause.
     pub(super) fn learn(&self, refusal: &Reply) {
         let date = refusal.header("date");
         let Some(date) = date.and_then(|text| httpdate::parse_http_date(text).ok()) else {

@@ -1,7 +1,8 @@
 //! The region to search if the query names none: that of the machine, as in go-discover.
 //!
-//! A variable or a profile is used only if neither an ECS task nor an instance provides a region: many
-//! machines have another region in their environment, for the command line tools of their owner.
+//! A variable or a profile is used only if neither an ECS task nor an instance provides a region:
+//! many machines have another region in their environment, for the command line tools of their
+//! owner.
 
 use std::time::Duration;
 
@@ -17,8 +18,8 @@ use super::failure::HOP_LIMIT_HINT;
 use super::transport::Transport;
 use super::{NAME, task};
 
-/// The time for a reply of the instance's metadata service. Chosen: it answers within milliseconds, or
-/// after two seconds if its token is lost (see [`super::chain`]).
+/// Timeout for the instance's metadata service. The service responds within milliseconds, or after
+/// two seconds if its token is lost (see [`super::chain`]).
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The variables of Amazon's programs, in their order.

@@ -46,7 +46,7 @@ pub(super) async fn read(part: Part<'_>, seen: &mut Seen) -> Result<(), ResolveE
             return Ok(());
         }
         if !tokens.insert(next.clone()) {
-            let what = "a page names one before it as the next";
+            let what = "the token of the next page was seen before";
             return Err(failure::shape(OPERATION, what));
         }
         token = Some(next);
@@ -76,7 +76,7 @@ async fn page(
     part.transport.retry_on_skew(ask).await
 }
 
-/// The SDK's client. It does not repeat calls, because [`super::transport`] does.
+/// The SDK's client. It does not retry, because [`super::transport`] does.
 fn client(part: &Part<'_>, credentials: &Credentials) -> Client {
     let shared = part.account.shared();
     let mut builder = config::Builder::from(shared)

@@ -3,7 +3,7 @@
 //! Codes: <https://docs.aws.amazon.com/AWSEC2/latest/APIReference/errors-overview.html> and
 //! <https://docs.aws.amazon.com/AmazonECS/latest/APIReference/CommonErrors.html>, read 2026. The
 //! SDK's own error is not kept as the source, because its text may contain whole requests and
-//! replies.
+//! responses.
 
 use std::error::Error;
 
@@ -18,16 +18,16 @@ use super::NAME;
 /// The header with the request's id, for Amazon's support.
 pub(super) const REQUEST_ID_HEADER: &str = "x-amzn-requestid";
 
-/// The name of the step before the first call.
+/// The operation named in errors from loading credentials.
 pub(super) const LOAD: &str = "load credentials";
 
-/// The error for a reply that can be parsed, but is not what the API returns.
+/// The error for a response that can be parsed, but is not what the API returns.
 pub(super) fn shape(operation: &'static str, what: &str) -> ResolveError {
     ResolveError::new(Kind::Answer, NAME, operation).with("reply", what)
 }
 
 /// Converts the error of an SDK call. Returns this crate's own error if the request failed, or else
-/// an error saying that the SDK could not parse the reply.
+/// an error saying that the SDK could not parse the response.
 pub(super) fn call<E: Error + Send + Sync + 'static>(
     operation: &'static str,
     error: &SdkError<E, HttpResponse>,
@@ -61,7 +61,7 @@ pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) ->
 pub(super) const HOP_LIMIT_HINT: &str = "in a container the instance's metadata needs a hop limit of 2: \
      aws ec2 modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2";
 
-/// The kind of error in a reply. Amazon's code takes precedence over the status.
+/// The kind of error in a response. Amazon's code takes precedence over the status.
 pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let by_code = code(&reply.body).and_then(|code| of_code(&code));

@@ -1,7 +1,7 @@
-//! Rejects incomplete replies before the SDK parses them.
+//! Rejects incomplete responses before the SDK parses them.
 //!
 //! The SDK's XML parser accepts a document that ends too early (`aws-smithy-xml` 0.64, `Document`
-//! does not check whether it is complete). So a reply that does not end with its closing tag is
+//! does not check whether it is complete). So a response that does not end with its closing tag is
 //! refused.
 
 use aws_sdk_ec2::config::interceptors::AfterDeserializationInterceptorContextRef;
@@ -9,12 +9,12 @@ use aws_sdk_ec2::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_sdk_ec2::error::BoxError;
 use aws_smithy_runtime_api::client::interceptors::dyn_dispatch_hint;
 
-/// An incomplete reply.
+/// An incomplete response.
 #[derive(Debug, thiserror::Error)]
 #[error("the reply breaks off")]
 struct Truncated;
 
-/// Refuses a successful reply that does not end with this tag.
+/// Refuses a successful response that does not end with this tag.
 #[derive(Debug)]
 pub(super) struct EndsWith(pub(super) &'static str);
 

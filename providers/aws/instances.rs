@@ -1,4 +1,4 @@
-//! Converts a page of the reply to instances.
+//! Converts a page of the response to instances.
 //!
 //! The state is checked again, because other implementations of the EC2 API may ignore the filter.
 
@@ -79,7 +79,7 @@ fn addresses(
 ) -> Result<Vec<Address>, ResolveError> {
     let parse = |text: &str| {
         text.parse::<IpAddr>().map_err(|_not_an_address| {
-            shape("an address that is none")
+            shape("an invalid IP address")
                 .with("instance", id)
                 .with("address", text)
         })

@@ -74,7 +74,7 @@ pub(super) const KEYS: &[Key] = &[
     ),
 ];
 
-/// Whether a text has at most `most` characters, which are letters, digits or in `others`.
+/// Whether a string has at most `most` characters, which are letters, digits or in `others`.
 fn is_of(text: &str, most: usize, others: &str) -> bool {
     text.len() <= most
         && text

@@ -1,7 +1,8 @@
 //! Searches all regions at the same time.
 //!
-//! A region that cannot be read is a gap with its name, and what was read of it before the error is
-//! kept. If a reply does not have the form of the API, nothing from that region is used.
+//! A region that cannot be read is reported by name as a [`crate::Gap`], and what was read of it
+//! before the error is kept. If a response does not have the form of the API, nothing from that
+//! region is used.
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;

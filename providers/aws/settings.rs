@@ -10,10 +10,10 @@ use crate::{Address, Query, QueryError};
 
 use super::NAME;
 
-/// The longest region name. The longest existing one has 16 characters.
+/// Maximum length of a region name. The longest existing one has 16 characters.
 const REGION_CHARS_MAX: usize = 32;
 
-/// The most regions in one query. Amazon has fewer than forty.
+/// Maximum number of regions in one query. Amazon has fewer than forty.
 const REGIONS_MAX: usize = 64;
 
 /// The default name of a role's session.

@@ -1,9 +1,9 @@
 //! Sends all requests of a lookup, those of Amazon's SDK and those of this crate.
 //!
 //! It holds clones of the lookup's [`Io`], because the SDK keeps its HTTP client as long as it
-//! likes. Calls of the API ([`Transport::calls`]) are repeated and limited like every other call of this
-//! crate, so the SDK does not repeat them. Requests of the SDK's chain of credentials
-//! ([`Transport::chain`]) are sent once, because the chain has its own pauses and limits.
+//! likes. Calls of the API ([`Transport::calls`]) get this crate's usual retries and limits, so the
+//! SDK's retries are disabled. Requests of the SDK's credential chain ([`Transport::chain`]) are
+//! sent once, because the chain has its own delays and limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,9 +32,9 @@ pub(super) struct Transport {
     query: Query,
     io: Io,
     limits: Limits,
-    /// When the time limit of the lookup, or of this part of it, ends.
+    /// The deadline of the lookup, or of one region or cluster, in terms of `Clock::elapsed`.
     until: Duration,
-    /// Whether a host that the chain of credentials asked did not answer in time.
+    /// Whether a request of the credential chain timed out.
     has_timed_out: Arc<AtomicBool>,
     /// Whether the instance's metadata service returned no token.
     lacks_token: Arc<AtomicBool>,
@@ -68,13 +68,13 @@ impl Transport {
         self.until.saturating_sub(self.io.clock().elapsed())
     }
 
-    /// Records that a host did not answer.
+    /// Records that a request of the credential chain timed out.
     pub(super) fn note_timeout(&self) {
         self.has_timed_out.store(true, Ordering::Relaxed);
     }
 
-    /// Whether a host that the chain of credentials asked did not answer in time. The chain itself
-    /// does not report this: it treats the machine as one without credentials.
+    /// Whether a request of the credential chain timed out. The chain itself does not report this:
+    /// it treats the machine as one without credentials.
     pub(super) fn has_timed_out(&self) -> bool {
         self.has_timed_out.load(Ordering::Relaxed)
     }
@@ -94,7 +94,7 @@ impl Transport {
         &self.clock
     }
 
-    /// Runs a signed request, and repeats it if the refusal corrected the clock.
+    /// Sends a signed request, and retries once if the rejection revealed clock skew.
     pub(super) async fn retry_on_skew<T, F: Future<Output = Result<T, ResolveError>>>(
         &self,
         ask: impl Fn() -> F,
@@ -108,7 +108,7 @@ impl Transport {
         }
     }
 
-    /// Limits the time from now on.
+    /// A copy whose deadline is at most `time` from now.
     pub(super) fn within(&self, time: Duration) -> Self {
         let until = self.until.min(self.io.clock().elapsed() + time);
         Self {
@@ -132,7 +132,7 @@ impl Transport {
         }
     }
 
-    /// The SDK's HTTP client for its chain of credentials.
+    /// The SDK's HTTP client for its credential chain.
     pub(super) fn chain(&self) -> chain::Chain {
         chain::Chain::new(self.clone())
     }
@@ -198,7 +198,7 @@ impl Signed {
     }
 }
 
-/// Converts a reply for the SDK.
+/// Converts a response for the SDK.
 pub(super) fn to_sdk(reply: Reply) -> Result<HttpResponse, ResolveError> {
     let status = StatusCode::try_from(reply.status).map_err(|error| {
         ResolveError::new(Kind::Answer, NAME, "read the reply").with("cause", &error.to_string())

@@ -1,4 +1,4 @@
-//! Bad replies of a server. None of them may become an answer.
+//! Bad responses of a server. None of them may become an answer.
 
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
@@ -6,17 +6,17 @@ use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject, full_text};
 use crate::{HttpError, Kind, Reply, Request};
 
-/// A bad reply.
+/// A bad response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bad {
-    /// No reply.
+    /// No response.
     Hang,
     /// A body that never ends and arrives slowly.
     Endless,
     /// A body larger than the limit.
     Oversize,
-    /// The connection breaks before the reply.
+    /// The connection breaks before the response.
     Reset,
     /// The connection is refused.
     Refused,
@@ -40,7 +40,7 @@ pub enum Bad {
     Circle,
     /// Status 500.
     Broken,
-    /// Status 503 that asks for a pause of an hour.
+    /// Status 503 that asks for a delay of an hour.
     Busy,
     /// Status 401.
     Unknown,
@@ -50,12 +50,12 @@ pub enum Bad {
     Absent,
     /// Status 429.
     TooMany,
-    /// Status 429 that asks for a pause of an hour.
+    /// Status 429 that asks for a delay of an hour.
     TooManyWait,
 }
 
 impl Bad {
-    /// Every kind of bad reply.
+    /// Every kind of bad response.
     pub const ALL: [Self; 21] = [
         Self::Hang,
         Self::Endless,
@@ -80,7 +80,7 @@ impl Bad {
         Self::TooManyWait,
     ];
 
-    /// The kinds of errors that a lookup may return for this reply.
+    /// The kinds of errors that a lookup may return for this response.
     pub const fn kinds(self) -> &'static [Kind] {
         match self {
             Self::Hang | Self::Endless => &[Kind::Timeout],
@@ -102,7 +102,7 @@ impl Bad {
         }
     }
 
-    /// The reply; `None` if it never comes.
+    /// The response; `None` if it never comes.
     pub(super) fn reply(self, request: &Request) -> Option<Result<Reply, HttpError>> {
         let cause = || "as the suite plays it".to_owned();
         Some(match self {
@@ -159,7 +159,7 @@ fn reply(status: u16, more: &[(&'static str, &str)], body: &[u8]) -> Reply {
 /// Extra real time for a lookup on a busy machine, beyond its time limit.
 const SLACK: std::time::Duration = std::time::Duration::from_mins(1);
 
-/// Answers every request with each bad reply.
+/// Answers every request with each bad response.
 pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for bad in Bad::ALL {
@@ -172,7 +172,7 @@ pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
         };
         if server.asked() == 0 {
             let seen = outcome.map_or_else(|error| full_text(&error), |_answer| String::new());
-            let rule = "a lookup asks the endpoint through the door for HTTP";
+            let rule = "a lookup sends its requests through `Io::http`";
             faults.push(Fault::new(rule, seen));
             return faults;
         }

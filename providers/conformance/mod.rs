@@ -13,16 +13,16 @@
 //! ```
 //!
 //! The suite simulates everything that [`crate::Io`] reaches: a server that gives each of the bad
-//! replies in [`Bad`], a clock that jumps, the files of the sample, no host names and no programs.
-//! It checks
+//! responses in [`Bad`], a clock that jumps, the files of the sample, no host names and no
+//! programs. It checks
 //!
 //! - the tables: a name that can stand in `provider=`, documented keys, sorted, each once;
 //! - queries: a missing or unknown key is refused without a call, and the error suggests a key;
 //! - secrets: no text shows them, even if the vendor repeats them;
-//! - for providers with the key `endpoint`: each bad reply becomes an error of the right [`Kind`]
-//!   within the time limit, never a panic and never an empty list;
-//! - if the sample has a good answer: a lookup survives temporary errors, rejects repeated pages and
-//!   links to other hosts, ends after the page limit, and can be dropped between any two polls.
+//! - for providers with the key `endpoint`: each bad response becomes an error of the right
+//!   [`Kind`] within the time limit, never a panic and never an empty list;
+//! - if the sample has a good answer: a lookup survives temporary errors, rejects repeated pages
+//!   and links to other hosts, ends after the page limit, and can be dropped between any two polls.
 //!
 //! It cannot check whether requests and fields are those of the vendor's documentation.
 
@@ -49,7 +49,7 @@ use crate::{Provider, Query, Registry, ResolveError};
 #[cfg(doc)]
 use crate::Kind;
 
-/// The longest text in a [`Fault`], in characters.
+/// Maximum length of the description in a [`Fault`], in characters.
 const SEEN_CHARS_MAX: usize = 500;
 
 /// A rule that a provider breaks.

@@ -6,7 +6,7 @@ use crate::keys::Need;
 use crate::{Key, Provider, QueryError, Registry};
 
 /// A valid query and the answer of the API. By default there is neither: then the suite makes a
-/// query from the tables, and plays only bad replies.
+/// query from the tables, and plays only bad responses.
 #[derive(Debug, Clone, Default)]
 pub struct Sample {
     pub(super) query: String,
@@ -35,7 +35,7 @@ impl Sample {
     }
 
     /// Like [`Sample::page`], for requests that come before the list, such as tokens and metadata.
-    /// They never get bad replies.
+    /// They never get bad responses.
     #[must_use]
     pub fn before(mut self, within: &str, body: &str) -> Self {
         self.before.push((within.to_owned(), body.to_owned()));
@@ -88,7 +88,7 @@ impl Sample {
 /// Candidate values for a generated query. Most keys accept at least one of them.
 const VALUES: [&str; 6] = ["a", "10.0.0.1", "http://api.example", "/run/x", "1", "a=b"];
 
-/// The most attempts to make a query.
+/// Maximum number of attempts to make a query.
 const TRIES_MAX: usize = 100;
 
 /// Makes a query: adds keys and changes values as the errors demand, until there is no error.

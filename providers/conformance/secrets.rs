@@ -4,7 +4,7 @@ use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject, full_text};
 use crate::Key;
 
-/// A part of every secret in this test, and of no other text.
+/// A marker in every secret of this check. Finding it in any output means a leak.
 const MARK: &str = "hushhush";
 
 const RULE: &str = "a secret is never shown";
@@ -23,7 +23,7 @@ fn secret_keys<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = &'static Ke
     keys.filter(|key| key.secret)
 }
 
-/// Checks the texts about valid and invalid queries.
+/// Checks the strings about valid and invalid queries.
 pub(super) fn offline(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for key in secret_keys(subject) {
@@ -50,7 +50,7 @@ pub(super) fn offline(subject: &Subject<'_>) -> Vec<Fault> {
     faults
 }
 
-/// Checks the errors if a vendor repeats the request in its reply.
+/// Checks the errors if a vendor echoes the request in its response.
 pub(super) async fn repeated(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for key in secret_keys(subject) {

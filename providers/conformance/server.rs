@@ -22,7 +22,7 @@ pub(super) const LIMITS: Limits = Limits {
     body_bytes: 1 << 20,
 };
 
-/// After this many requests there are no more replies, so that an endless lookup ends.
+/// After this many requests there are no more responses, so that an endless lookup ends.
 const REQUESTS_MAX: usize = 1_000;
 
 /// How the server answers.
@@ -30,9 +30,9 @@ const REQUESTS_MAX: usize = 1_000;
 pub(super) enum Behavior {
     /// Answers with the pages of the sample.
     Good,
-    /// Always answers with this bad reply.
+    /// Always answers with this bad response.
     Always(Bad),
-    /// Answers with these bad replies first, then with the pages.
+    /// Answers with these bad responses first, then with the pages.
     First(Vec<Bad>),
     /// Always answers with this body.
     Body(String),

@@ -237,7 +237,7 @@ async fn each_broken_rule_is_noticed() {
         ),
         (
             Wrong::NeverAsks,
-            "a lookup asks the endpoint through the door for HTTP",
+            "a lookup sends its requests through `Io::http`",
         ),
         (Wrong::Unsorted, "a table is sorted by name"),
         (

@@ -8,10 +8,10 @@ use std::fmt;
 use super::picture::{MASK, is_plain};
 use super::{KEYS_MAX, TEXT_BYTES_MAX};
 
-/// The longest name that an error repeats, in characters. The longest key has 30.
+/// Maximum length of a name quoted in an error, in characters. The longest key has 30.
 const NAME_CHARS_MAX: usize = 60;
 
-/// Why a quoted text is invalid.
+/// Why a quoted string is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Broken {
@@ -129,8 +129,8 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// A text from outside, shortened, and without characters that break the line or change its
-/// direction.
+/// Displays an untrusted string: truncated, and without characters that break the line or change
+/// its direction.
 pub(crate) struct Shown<'a> {
     text: &'a str,
     chars_max: usize,
@@ -160,7 +160,7 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-/// The first violation of the grammar in a text. The error names keys, never values.
+/// The first violation of the grammar in a string. The error names keys, never values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("character {character}: {mistake}")]
 pub struct GrammarError {

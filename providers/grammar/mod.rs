@@ -22,14 +22,14 @@ pub use picture::{Picture, is_plain};
 use std::fmt;
 use std::ops::Range;
 
-/// The longest text in bytes. Chosen: the longest strings in use have some hundred bytes, and
-/// larger values belong into files.
+/// Maximum length of a config string in bytes. Real strings have a few hundred bytes, and larger
+/// values belong in files.
 pub const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// The most keys. Chosen: more than twice as many as any provider has.
+/// Maximum number of keys: more than twice as many as any provider has.
 pub const KEYS_MAX: usize = 64;
 
-/// Keys, each once, with their values, in the order written.
+/// Unique keys with their values, in the order written.
 pub type Pairs = Vec<(String, String)>;
 
 /// A pair and its position in the text, including quotes.
@@ -41,13 +41,13 @@ pub(crate) struct Pair {
     pub(crate) value_at: Range<usize>,
 }
 
-/// The result of reading a text: the pairs before the first mistake, and the mistake.
+/// The result of reading a string: the pairs before the first mistake, and the mistake.
 pub(crate) struct Reading {
     pub(crate) pairs: Vec<Pair>,
     pub(crate) error: Option<GrammarError>,
 }
 
-/// Reads the pairs of a config string in their order. An empty text has none.
+/// Reads the pairs of a config string in their order. An empty string has none.
 ///
 /// # Errors
 /// [`GrammarError`] at the first violation of the grammar.
@@ -144,11 +144,11 @@ struct Token {
 enum TokenKind {
     Text(String),
     Equals,
-    /// An invalid quoted text, and the byte where it breaks.
+    /// An invalid quoted string, and the byte where it breaks.
     Broken(Broken, usize),
 }
 
-/// Splits a text into tokens, without the white space around it.
+/// Splits a string into tokens, without the white space around it.
 struct Lexer<'a> {
     text: &'a str,
     at: usize,

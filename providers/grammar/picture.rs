@@ -1,7 +1,7 @@
-//! Shows a text on one line, with a caret under one of its characters.
+//! Shows a string on one line, with a caret under one of its characters.
 //!
 //! This module does no I/O. Secrets are masked, and the caret stays in the right column. Characters
-//! that break the line or change its direction are replaced, and a long text is cut around the
+//! that break the line or change its direction are replaced, and a long string is cut around the
 //! caret.
 
 use std::fmt;
@@ -12,8 +12,8 @@ use unicode_width::UnicodeWidthChar as _;
 /// The mask for secrets.
 pub(crate) const MASK: &str = "****";
 
-/// The most columns before the caret, and from the caret on. Chosen: together they fill one line of
-/// a wide terminal.
+/// Maximum number of columns before the caret, and from the caret on. Together they fill one line
+/// of a wide terminal.
 const COLUMNS_MAX: (usize, usize) = (100, 60);
 
 /// Marks a place where the text was cut.
@@ -27,7 +27,7 @@ pub struct Picture {
 }
 
 impl Picture {
-    /// Shows a text with a caret under the character at byte `at`, or after its end. Each of the
+    /// Shows a string with a caret under the character at byte `at`, or after its end. Each of the
     /// `masked` byte ranges, which are sorted and do not overlap, becomes `****`.
     pub(crate) fn new(text: &str, at: usize, masked: &[Range<usize>]) -> Self {
         let mut cells = Vec::new();

@@ -1,4 +1,4 @@
-//! Texts in double quotes, as in Go's interpreted string literals.
+//! Strings in double quotes, as in Go's interpreted string literals.
 //!
 //! The rules are in the Go Programming Language Specification, "String literals" and "Rune
 //! literals".
@@ -7,11 +7,11 @@ use std::fmt;
 
 use super::Broken;
 
-/// Why a text is invalid, and the byte of its content where it breaks; `None` for the opening
+/// Why a string is invalid, and the byte of its content where it breaks; `None` for the opening
 /// quote.
 type Fault = (Broken, Option<usize>);
 
-/// Reads a quoted text from after its opening quote. Returns the text, and how many bytes it took
+/// Reads a quoted string from after its opening quote. Returns the text, and how many bytes it took
 /// before decoding.
 pub(super) fn read(inside: &str) -> Result<(String, usize), Fault> {
     let mut chars = inside.char_indices();
@@ -29,7 +29,7 @@ pub(super) fn read(inside: &str) -> Result<(String, usize), Fault> {
     Err((Broken::Unbalanced, None))
 }
 
-/// Writes a text without quotes if it can be read back, otherwise with quotes.
+/// Writes a string without quotes if it can be read back, otherwise with quotes.
 pub(super) fn write(f: &mut impl fmt::Write, text: &str) -> fmt::Result {
     let needs_quotes = |c: char| c.is_whitespace() || c.is_control() || "\"\\=".contains(c);
     if !text.is_empty() && !text.chars().any(needs_quotes) {

@@ -77,7 +77,7 @@ impl Clock for FakeClock {
         Box::pin(tokio::task::yield_now())
     }
 
-    /// Always returns 1, which gives the longest pause.
+    /// Always returns 1, which gives the longest delay.
     fn chance(&self) -> f64 {
         1.0
     }

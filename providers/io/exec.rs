@@ -24,7 +24,7 @@ pub struct Command {
     pub environment: BTreeMap<String, String>,
     /// After this time the program and all its children are killed.
     pub deadline: Duration,
-    /// The most bytes on standard output, and on standard error.
+    /// Maximum number of bytes on standard output, and on standard error.
     pub output_bytes_max: usize,
 }
 
@@ -70,7 +70,7 @@ pub enum ExecError {
     /// Every user may write to the program or replace it.
     #[error("every user may write to {path}; remove that permission with `chmod o-w`")]
     Unsafe {
-        /// The program, or its folder.
+        /// The program, or its directory.
         path: String,
     },
     /// There is no such program, or running programs is disabled.
@@ -104,7 +104,7 @@ struct Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // If there is no id, the process has been waited for, and its number may be in use again.
+        // Without an id the process has been reaped, and its pid may have been reused.
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         if let Some(pid) = id.and_then(Pid::from_raw) {
             // If the whole group has ended already, there is nothing to do.
@@ -113,11 +113,11 @@ impl Drop for Group {
     }
 }
 
-/// Refuses a program that every user may write to, or replace in its folder.
+/// Refuses a program that every user may write to, or replace in its directory.
 async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     /// Mode bit: others may write.
     const WRITABLE: u32 = 0o002;
-    /// Mode bit of a folder: only the owner of a file may replace it.
+    /// Mode bit of a directory: only the owner of a file may replace it.
     const STICKY: u32 = 0o1000;
     // If the program does not exist, starting it reports the error.
     let mode = async |path: &Path| tokio::fs::metadata(path).await.map_or(0, |at| at.mode());
@@ -162,7 +162,7 @@ async fn run(command: Command) -> Result<Output, ExecError> {
     let ends = async {
         let (stdout, stderr) =
             tokio::try_join!(bounded(stdout, bytes_max), bounded(stderr, bytes_max))?;
-        // Kill the group before waiting for its leader: until then its number is not reused.
+        // Reap the child last: until then its pid is reserved, so its group can be killed safely.
         let status = group.child.wait().await.map_err(Stop::Failed)?;
         Ok((status, stdout, stderr))
     };

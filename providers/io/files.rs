@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt as _;
 use super::BoxFuture;
 use crate::grammar::Shown;
 
-/// The longest path in an error, in characters. Chosen: somewhat more than one file name may have
+/// Maximum length of a path in an error, in characters: somewhat more than one file name may have
 /// on Linux.
 const PATH_CHARS_MAX: usize = 300;
 
@@ -26,7 +26,7 @@ pub struct File {
     pub modified: SystemTime,
 }
 
-/// A path on one line of an error. Names in a folder may contain any characters.
+/// A path on one line of an error. Names in a directory may contain any characters.
 fn shown(path: &Path) -> String {
     Shown::new(&path.to_string_lossy(), PATH_CHARS_MAX).to_string()
 }
@@ -52,7 +52,7 @@ pub enum FileError {
     /// The system refuses access, or reading failed.
     #[error("reading {}", shown(path))]
     Failed {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The system's error.
         source: Arc<io::Error>,
@@ -68,7 +68,7 @@ pub trait Files: fmt::Debug + Send + Sync {
         bytes_max: usize,
     ) -> BoxFuture<'a, Result<File, FileError>>;
 
-    /// The files in a folder, sorted, without those in its subfolders.
+    /// The files in a directory, sorted, without those in its subdirectories.
     fn list<'a>(&'a self, folder: &'a Path) -> BoxFuture<'a, Result<Vec<PathBuf>, FileError>>;
 }
 

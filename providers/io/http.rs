@@ -1,4 +1,4 @@
-//! Sends one HTTP request and reads one reply.
+//! Sends one HTTP request and reads one response.
 //!
 //! This module does not follow redirects or repeat requests. [`crate::Rest`] does both, and more.
 
@@ -12,8 +12,8 @@ use super::BoxFuture;
 
 /// Sends requests.
 pub trait Http: fmt::Debug + Send + Sync {
-    /// Sends a request and reads the whole reply. It stops as soon as the body is larger than the
-    /// request allows. Dropping the future closes the connection.
+    /// Sends a request and reads the whole response. It stops as soon as the body is larger than
+    /// the request allows. Dropping the future closes the connection.
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>>;
 
     /// Like [`Http::send`], but the server's certificate must be valid for `server_name` instead of
@@ -41,7 +41,7 @@ pub struct Request {
     pub headers: HeaderMap,
     /// The body; empty if there is none.
     pub body: Vec<u8>,
-    /// The largest body of the reply, in bytes.
+    /// Maximum size of the response body, in bytes.
     pub body_bytes_max: usize,
     /// Proxy and certificates.
     pub route: Arc<Route>,
@@ -90,7 +90,7 @@ impl fmt::Debug for Route {
     }
 }
 
-/// A complete reply.
+/// A complete response.
 #[derive(Clone)]
 pub struct Reply {
     /// The status.
@@ -109,13 +109,13 @@ impl Reply {
 }
 
 impl fmt::Debug for Reply {
-    /// Shows no text, because a reply may contain a token.
+    /// Shows no text, because a response may contain a token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Reply({}, {} bytes)", self.status, self.body.len())
     }
 }
 
-/// Why there is no reply. The error contains no URL, because that may contain a secret.
+/// Why there is no response. The error contains no URL, because that may contain a secret.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum HttpError {
@@ -133,13 +133,13 @@ pub enum HttpError {
         /// The underlying error.
         cause: String,
     },
-    /// The connection broke before the reply began.
+    /// The connection broke before the response began.
     #[error("the connection broke: {cause}")]
     Broken {
         /// The underlying error.
         cause: String,
     },
-    /// The connection broke within the reply.
+    /// The connection broke within the response.
     #[error("the reply broke off: {cause}")]
     Cut {
         /// The underlying error.
@@ -152,7 +152,7 @@ pub enum HttpError {
         bytes_max: usize,
     },
     /// HTTP is disabled in this [`Io`](crate::Io).
-    #[error("there is no way out: HTTP is not among the doors of this lookup")]
+    #[error("HTTP is disabled for this lookup")]
     Shut,
 }
 

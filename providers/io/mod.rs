@@ -1,8 +1,8 @@
 //! All access to the outside: network, files, environment, programs and clock.
 //!
 //! Each kind is a trait with a real and a simulated implementation. The only other access is within
-//! the SDKs of some vendors, which have an endpoint setting for tests. [`Io::new`] enables two
-//! kinds of access; the others return errors until they are added.
+//! the SDKs of some vendors, which have an endpoint setting for tests. [`Io::new`] enables the
+//! environment, DNS and the clock; the others return errors until they are added.
 
 mod clock;
 pub(crate) mod dns;
@@ -106,14 +106,16 @@ impl Io {
         self
     }
 
-    /// Collects what lookups decide by themselves. Without this call it is discarded.
+    /// Collects the choices that providers make, such as a default region. By default they are
+    /// discarded.
     #[must_use]
     pub fn with_notes(mut self, notes: &Notes) -> Self {
         self.notes = Some(notes.clone());
         self
     }
 
-    /// Notes a place that is searched although the query does not name it, with its origin.
+    /// Records a region or project that the provider chose itself, such as `region eu-west-1 (from
+    /// the instance)`.
     pub fn searched(&self, place: &str) {
         if let Some(notes) = &self.notes {
             notes.add_place(place);

@@ -16,10 +16,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::BoxFuture;
 
-/// The largest message (RFC 6762, section 17).
+/// Maximum message size (RFC 6762, section 17).
 const MESSAGE_BYTES_MAX: usize = 9_000;
 
-/// The most messages that one query accepts. Chosen: a busy office has some hundred machines.
+/// Maximum number of messages that one query accepts. A busy office has a few hundred machines.
 const MESSAGES_MAX: usize = 1_000;
 
 /// The multicast addresses and port of multicast DNS.
@@ -36,7 +36,7 @@ type Replies = Result<Vec<Vec<u8>>, Arc<io::Error>>;
 
 /// Sends multicast queries.
 pub trait Multicast: fmt::Debug + Send + Sync {
-    /// Sends a message, and returns all replies within a time. Dropping the future closes the
+    /// Sends a message, and returns all responses within a time. Dropping the future closes the
     /// sockets.
     ///
     /// # Errors
@@ -117,7 +117,7 @@ pub(super) struct Shut;
 
 impl Multicast for Shut {
     fn ask(&self, _message: Vec<u8>, _time: Duration) -> BoxFuture<'_, Replies> {
-        let error = io::Error::other("multicast is not among the doors of this lookup");
+        let error = io::Error::other("multicast is disabled for this lookup");
         Box::pin(std::future::ready(Err(Arc::new(error))))
     }
 }

@@ -1,7 +1,7 @@
 //! HTTP over the network, with reqwest and rustls.
 //!
 //! Connections are kept for each [`Route`], so that the pages of a lookup share one. It uses no
-//! settings from the environment, decompresses no replies, and follows no redirects.
+//! settings from the environment, decompresses no responses, and follows no redirects.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -17,16 +17,14 @@ use super::BoxFuture;
 use super::http::{Http, HttpError, Reply, Request, Route};
 use super::tls::{self, Mode};
 
-/// The most routes whose connections are kept. Chosen: an agent has a handful of sources.
+/// Maximum number of routes whose connections are kept. An agent has a handful of sources.
 const CLIENTS_MAX: usize = 16;
 
-/// How long connections are kept. After that, the system's root certificates are read again.
-/// Chosen: the second lookup after a new CA was installed trusts it, and the pages of one lookup
-/// share a connection.
+/// How long connections are kept. After that, the system's root certificates are read again. This
+/// is short enough to pick up a new CA soon, and long enough for all pages of a lookup.
 const CLIENT_LIFETIME: Duration = Duration::from_mins(5);
 
-/// Time limit for a connection including TLS. Chosen: a lost SYN packet can be repeated three
-/// times.
+/// Time limit for a connection including TLS. It allows three retransmissions of a lost SYN packet.
 const CONNECT_MAX: Duration = Duration::from_secs(8);
 
 /// HTTP/1.1 and HTTP/2 over TCP and TLS.

@@ -61,7 +61,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("token_file", "file with the token; read again for each lookup"),
 ];
 
-/// The most replicas of a `StatefulSet`. Chosen: no cluster of agents is larger.
+/// Maximum number of replicas of a `StatefulSet`. No cluster of agents is larger.
 const REPLICAS_MAX: u32 = 1_000;
 
 /// Which address of a pod is used.
@@ -84,7 +84,7 @@ pub(super) struct Wanted {
     /// `network` chooses among them.
     pub(super) all_families: bool,
     pub(super) port_name: Option<String>,
-    /// Whether the query has a `port`, so that none has to be found.
+    /// Whether the query has a `port`, so that the pod's ports are ignored.
     pub(super) has_port: bool,
     pub(super) domain: String,
 }

@@ -131,13 +131,13 @@ fn numbers_to_strings(value: Value) -> Value {
     }
 }
 
-/// Parses a file. `folder` is the folder to which its relative paths refer. The error is a phrase
-/// that follows the file.
+/// Parses a file. `folder` is the directory to which its relative paths refer. The error continues
+/// a sentence about the file, such as `has no context`.
 pub(super) fn read(bytes: &[u8], directory: &Path) -> Result<File, String> {
     let text = decode_text(bytes).map_err(|error| error.to_string())?;
-    // The error of serde may quote a secret.
+    // serde's error is dropped, because it may quote a secret.
     let mut file: File = serde_json::from_value(numbers_to_strings(yaml::parse(&text)?))
-        .map_err(|_with_values| "has not the form of a kubeconfig".to_owned())?;
+        .map_err(|_with_values| "is not a valid kubeconfig".to_owned())?;
     file.resolve_paths(directory);
     Ok(file)
 }
@@ -169,8 +169,8 @@ impl File {
             resolve_paths(&mut user.token_file);
             resolve_paths(&mut user.client_certificate);
             resolve_paths(&mut user.client_key);
-            // A program's name with a slash is relative to this folder. Other names are searched in
-            // `PATH`.
+            // A program's name with a slash is relative to this directory. Other names are searched
+            // in `PATH`.
             let plugin = user.exec.as_mut();
             if let Some(plugin) = plugin.filter(|plugin| plugin.command.contains('/')) {
                 plugin.command = directory.join(&plugin.command).display().to_string();
@@ -183,8 +183,8 @@ fn joined<T>(first: Option<Vec<T>>, later: Option<Vec<T>>) -> Vec<T> {
     first.into_iter().chain(later).flatten().collect()
 }
 
-/// Chooses the wanted context, or else the current one. The error is a phrase that follows the
-/// file.
+/// Chooses the wanted context, or else the current one. The error continues a sentence about the
+/// file, such as `has no context`.
 pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String> {
     let name = wanted.map(str::to_owned).or(file.current_context);
     let name = name
@@ -290,8 +290,8 @@ mod tests {
                 None,
                 "has no `current-context`; name one by `context`",
             ),
-            ("- hush", None, "has not the form of a kubeconfig"),
-            ("users: hush", None, "has not the form of a kubeconfig"),
+            ("- hush", None, "is not a valid kubeconfig"),
+            ("users: hush", None, "is not a valid kubeconfig"),
             (
                 "a: 1\n---\nhush: 2",
                 None,

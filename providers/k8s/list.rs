@@ -2,8 +2,8 @@
 //!
 //! Paging: <https://kubernetes.io/docs/reference/using-api/api-concepts/>, section "Retrieving
 //! large results sets in chunks", read 2026. A `continue` token expires after about five minutes;
-//! then the API answers 410. In that case the whole list is read again, once. The reply with status
-//! 410 has a new token, but continuing with it would mix two states of the cluster.
+//! then the API answers 410. In that case the whole list is read again, once. The response with
+//! status 410 has a new token, but continuing with it would mix two states of the cluster.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::list::or_empty;
 use crate::{Instance, Kind, Pages, ResolveError, Rest};
 
-/// Items on a page, as in the vendor's own client.
+/// Page size, as in kubectl.
 const PAGE: &str = "500";
 
 #[derive(Deserialize)]

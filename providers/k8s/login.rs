@@ -20,10 +20,10 @@ use crate::{
     ResolveError, Rest, Secret, judge_status,
 };
 
-/// The folder with the credentials of a pod's service account.
+/// The directory with the credentials of a pod's service account.
 pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The longest file. Chosen: a kubeconfig with a hundred clusters has 600 KiB.
+/// Maximum file size. A kubeconfig with a hundred clusters has 600 KiB.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
 /// The address of the API, certificates and credentials.
@@ -76,8 +76,8 @@ pub(super) async fn open<'a>(
     Ok((rest, namespace))
 }
 
-/// The kind of error in a reply. An invalid selector is refused with the reason `BadRequest`; other
-/// replies with that status do not come from the API.
+/// The kind of error in a response. An invalid selector is refused with the reason `BadRequest`;
+/// other responses with that status do not come from the API.
 fn judge(reply: &Reply) -> Option<Kind> {
     let is_bad = || {
         let body: Value = serde_json::from_slice(&reply.body).ok()?;
@@ -105,7 +105,7 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
         let found = lookup.io.files().read(&path, 0).await;
         let is_absent = match found {
             Err(FileError::Absent { .. }) => true,
-            // A pod often has the home directory of another user.
+            // In a pod, `HOME` often belongs to another user and cannot be read.
             Err(FileError::Failed { .. }) => environment.value("KUBERNETES_SERVICE_HOST").is_some(),
             _ => false,
         };
@@ -260,7 +260,7 @@ async fn pem(
     match (data.filter(|data| !data.is_empty()), path) {
         (Some(data), _) => match BASE64_STANDARD.decode(data.trim()) {
             Ok(pem) => Ok(Some(pem)),
-            // The error of base64 may quote a secret.
+            // The decoder's error is dropped, because it may quote a secret.
             Err(_with_values) => Err(wrong("has data of a certificate or key that is no base64")),
         },
         (None, Some(path)) => read(lookup, Path::new(path)).await.map(Some),
@@ -293,8 +293,8 @@ fn read_error(path: &Path, error: FileError) -> ResolveError {
     failed.with_source(error)
 }
 
-/// The text of a file, without its final line break. Bytes that are not UTF-8 are replaced; such a
-/// token is invalid anyway, and the API refuses it.
+/// The text of a file, without its final line break. A file that cannot be decoded gives an empty
+/// string, which the API rejects as a token.
 fn text(bytes: &[u8]) -> String {
     let text = crate::decode_text(bytes).unwrap_or_default();
     text.trim().to_owned()

@@ -136,8 +136,8 @@ fn path(group: &str, query: &Query, own: &str, kind: &str) -> String {
     }
 }
 
-/// A DNS name from the cluster, if it is valid. It is complete, so no search list is applied: the
-/// pod's list also contains the domains of its node.
+/// A DNS name from the cluster, if it is valid. It gets a final dot to disable the pod's search
+/// list, which also contains the domains of its node.
 fn name(text: &str) -> Option<Address> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     place::is_name(bare).then(|| Address::name(&format!("{bare}.")))

@@ -19,7 +19,7 @@ use crate::{Command, Identity, Lookup, ResolveError, Secret};
 /// The program's share of the lookup's time limit.
 const DEADLINE: Duration = Duration::from_secs(15);
 
-/// The longest output. Chosen: a token and a certificate have 10 KiB.
+/// Maximum size of the program's output. A token and a certificate have 10 KiB.
 const OUTPUT_BYTES_MAX: usize = 256 << 10;
 
 const OPERATION: &str = "run the kubeconfig's program for credentials";
@@ -58,10 +58,10 @@ pub(super) async fn run(
         }
     };
     if !VERSIONS.contains(&plugin.api_version.as_str()) {
-        return Err(wrong("its `apiVersion` is none that is known"));
+        return Err(wrong("its `apiVersion` is not supported"));
     }
     if plugin.interactive_mode.as_deref() == Some("Always") {
-        return Err(wrong("it has to ask somebody, and nobody is there"));
+        return Err(wrong("it needs an interactive terminal"));
     }
     let about = plugin.provide_cluster_info;
     let about = about.then(|| about_cluster(cluster, login.roots_pem.as_deref()));
@@ -75,7 +75,7 @@ pub(super) async fn run(
         let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         return Err(wrong(&stderr).with("exit code", &code));
     }
-    // The error of serde may quote a secret.
+    // serde's error is dropped, because it may quote a secret.
     let issued: Issued = serde_json::from_slice(&output.stdout)
         .map_err(|_with_values| wrong("it wrote no ExecCredential with a status"))?;
     let Status {
@@ -97,7 +97,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// The name of the cluster's extension for such programs.
+/// The name of the cluster extension whose content is passed to the credential plugin.
 const CONFIG: &str = "client.authentication.k8s.io/exec";
 
 /// The information that the program needs to call the API itself. The content of a file with root

@@ -95,8 +95,8 @@ struct Condition {
 }
 
 impl Pod {
-    /// Kind and name of what controls the pod. A Deployment has two `ReplicaSet`s during a rollout,
-    /// each named after it and the hash that its pods have as a label.
+    /// Kind and name of the pod's controller. A `ReplicaSet` named `<deployment>-<template hash>`
+    /// counts as its Deployment, because a Deployment has two such sets during a rollout.
     pub(super) fn controller(&self) -> Option<String> {
         let mut owners = self.metadata.owner_references.iter().flatten();
         let Owner { kind, name, .. } = owners.find(|one| one.controller == Some(true))?;

@@ -175,7 +175,7 @@ fn address(text: &str) -> Option<Address> {
 }
 
 impl Conditions {
-    /// The name of the endpoint's state, and why it is left out; `None` if it is not.
+    /// The name of the endpoint's state, and the reason if the endpoint is left out.
     fn state(self, wanted: &Wanted) -> (&'static str, Option<String>) {
         if self.terminating == Some(true) {
             return ("terminating", Some("is terminating".to_owned()));

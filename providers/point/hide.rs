@@ -43,7 +43,7 @@ const SECRET_WORDS: &[&str] = &[
     "private_key",
 ];
 
-/// Endings of names whose values are not secrets, but say where one is.
+/// Suffixes of keys that hold the location of a secret, such as `token_file`.
 const LOCATION_SUFFIXES: &[&str] = &["_file", "_path", "_url"];
 
 /// The key tables that decide what is secret: the table of the provider that the config string
@@ -80,7 +80,8 @@ impl Tables<'_> {
         }
     }
 
-    /// Whether a word is a key of any provider, or an obvious misspelling of a key of this provider.
+    /// Whether a word is a key of any provider, or an obvious misspelling of a key of this
+    /// provider.
     pub(super) fn is_known(&self, word: &str) -> bool {
         let typos = word.chars().count() / 4;
         word == "provider"
@@ -94,8 +95,8 @@ impl Tables<'_> {
         names.any(|name| self.is_secret(name))
     }
 
-    /// The ranges to mask in a string, sorted and without overlaps. `pairs` are the pairs that could
-    /// be parsed.
+    /// The ranges to mask in a string, sorted and without overlaps. `pairs` are the pairs that
+    /// could be parsed.
     pub(super) fn masks(&self, text: &str, pairs: &[Pair]) -> Vec<Range<usize>> {
         let (mut masks, checked) = match pairs.first().zip(pairs.last()) {
             Some((first, last)) if is_name(&first.key) => {

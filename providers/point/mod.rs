@@ -1,7 +1,7 @@
 //! Shows where a config string is wrong, without showing its secrets.
 //!
-//! This module does no I/O. The grammar knows positions but no secrets, and a query knows keys but
-//! no positions. This module combines them.
+//! This module does no I/O. The parser provides the position of a mistake, and the providers' key
+//! tables determine what is secret. This module combines them.
 
 mod hide;
 mod parts;
@@ -48,7 +48,7 @@ pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
     tables.shown(key, value)
 }
 
-/// Any text on one line, with a mask for everything that may be secret.
+/// Any string on one line, with a mask for everything that may be secret.
 pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     let Reading { pairs, .. } = grammar::read(text);
     let masks = of_string(&pairs, all).masks(text, &pairs);
@@ -82,7 +82,7 @@ pub(crate) fn masked_error(text: &str, mut error: QueryError, all: &[Table]) -> 
     error
 }
 
-/// Draws a string with a caret under the mistake; `None` if something is missing.
+/// Draws a string with a caret under the mistake; `None` for a missing key, which has no position.
 pub(crate) fn picture(text: &str, error: &QueryError, all: &[Table]) -> Option<Picture> {
     let Reading { pairs, .. } = grammar::read(text);
     let tables = of_string(&pairs, all);

@@ -1,11 +1,11 @@
-//! Finds parts of a text that must be hidden: the user and the query values of URLs, and what
+//! Finds parts of a string that must be hidden: the user and the query values of URLs, and what
 //! follows the name of a secret.
 //!
-//! This module does no I/O. If a text can be read in two ways, more is hidden.
+//! This module does no I/O. If a string can be read in two ways, more is hidden.
 
 use std::ops::Range;
 
-/// The URLs in a text, and their hidden parts.
+/// The URLs in a string, and their hidden parts.
 #[derive(Debug, Default)]
 pub(super) struct Urls {
     /// The range of each URL, from its `://` on.
@@ -15,7 +15,7 @@ pub(super) struct Urls {
 }
 
 impl Urls {
-    /// Finds the URLs of a text. A URL without a scheme counts only if it is the whole text.
+    /// Finds the URLs of a string. A URL without a scheme counts only if it is the whole text.
     pub(super) fn of(text: &str) -> Self {
         let mut urls = Self::default();
         let mut from = 0;
@@ -127,7 +127,7 @@ pub(super) fn merged(mut masks: Vec<Range<usize>>) -> Vec<Range<usize>> {
     apart
 }
 
-/// Replaces each range of a text by the mask. The ranges are in order and do not overlap.
+/// Replaces each range of a string by the mask. The ranges are in order and do not overlap.
 pub(super) fn replaced(text: &str, masks: &[Range<usize>], mask: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut from = 0;

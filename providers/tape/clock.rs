@@ -1,5 +1,5 @@
 //! The clock of the tokio runtime, for tests that pause it: requests that hang then take simulated
-//! time, like pauses.
+//! time, like delays.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

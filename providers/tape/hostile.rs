@@ -1,4 +1,4 @@
-//! Bad replies. None of them may become an answer.
+//! Bad responses. None of them may become an answer.
 
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -7,10 +7,10 @@ use super::Asked;
 
 use crate::Kind;
 
-/// A bad reply.
+/// A bad response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Hostile {
-    /// No reply.
+    /// No response.
     Hang,
     /// A body that never ends and arrives slowly.
     Endless,
@@ -18,7 +18,7 @@ pub(crate) enum Hostile {
     Announced,
     /// A body beyond the limit, in chunks without `content-length`.
     Oversize,
-    /// The connection is closed before the reply.
+    /// The connection is closed before the response.
     Reset,
     /// The connection is closed within the body.
     HalfBody,
@@ -36,7 +36,7 @@ pub(crate) enum Hostile {
     Circle,
     /// Status 500.
     Broken,
-    /// Status 503 that asks for a pause of an hour.
+    /// Status 503 that asks for a delay of an hour.
     Busy,
     /// Status 401.
     Unknown,
@@ -59,7 +59,7 @@ impl Hostile {
         }
     }
 
-    /// Every kind of bad reply.
+    /// Every kind of bad response.
     pub(crate) const ALL: [Self; 17] = [
         Self::Hang,
         Self::Endless,
@@ -81,7 +81,7 @@ impl Hostile {
     ];
 }
 
-/// Plays a bad reply. Returns whether the connection stays open.
+/// Plays a bad response. Returns whether the connection stays open.
 pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked: &Asked) -> bool {
     let json = "content-type: application/json\r\n";
     let whole = |status: u16, headers: &str, body: &str| {

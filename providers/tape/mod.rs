@@ -1,4 +1,4 @@
-//! A server on loopback that plays recorded replies in order, and bad ones.
+//! A server on loopback that plays recorded responses in order, and bad ones.
 //!
 //! ```ignore
 //! let tape = Tape::play([
@@ -9,9 +9,9 @@
 //! tape.finish(); // checks that every recorded request came
 //! ```
 //!
-//! If a request differs from the recorded one, it gets status 599, and `finish` fails the test.
-//! Lookups use a [`FakeClock`], so pauses between attempts take no time. With [`Tape::always`],
-//! every request gets the same bad reply; each provider must handle all of [`Hostile::ALL`].
+//! If a request differs from the recorded one, it gets status 418, and `finish` fails the test.
+//! Lookups use a [`FakeClock`], so delays between attempts take no time. With [`Tape::always`],
+//! every request gets the same bad response; each provider must handle all of [`Hostile::ALL`].
 
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 mod clock;
@@ -39,7 +39,7 @@ use crate::{
     RealHttp, ResolveError, resolve_within,
 };
 
-/// The limits of lookups in these tests, small so that bad replies take no time.
+/// The limits of lookups in these tests, small so that bad responses take no time.
 pub(crate) const LIMITS: Limits = Limits {
     deadline: Duration::from_secs(30),
     pages: 20,
@@ -84,7 +84,7 @@ impl Drop for Tape {
 }
 
 impl Tape {
-    /// Plays these replies in order, and nothing else.
+    /// Plays these responses in order, and nothing else.
     pub(crate) async fn play(takes: impl IntoIterator<Item = Take>) -> Self {
         let takes = takes.into_iter().collect();
         Self::start(State {
@@ -94,7 +94,7 @@ impl Tape {
         .await
     }
 
-    /// Answers every request with one bad reply.
+    /// Answers every request with one bad response.
     pub(crate) async fn always(hostile: Hostile) -> Self {
         let always = Some(hostile);
         Self::start(State {
@@ -159,7 +159,7 @@ impl Tape {
         resolve_within(&query, &self.io(), &self.limits).await
     }
 
-    /// Like [`Tape::resolve`], with the runtime's clock, which advances while a reply hangs.
+    /// Like [`Tape::resolve`], with the runtime's clock, which advances while a response hangs.
     #[cfg(any(feature = "azure", feature = "gce"))]
     pub(crate) async fn resolve_in_time(&self, text: &str) -> Result<Answer, ResolveError> {
         let query = Query::parse(&format!("{text} endpoint={}", self.url())).unwrap();
@@ -167,7 +167,7 @@ impl Tape {
         resolve_within(&query, &io, &self.limits).await
     }
 
-    /// The time that lookups spent in pauses between attempts.
+    /// The time that lookups spent in delays between attempts.
     pub(crate) fn waited(&self) -> Duration {
         self.clock.elapsed()
     }

@@ -1,4 +1,4 @@
-//! Converts answers to short texts that tests compare.
+//! Converts answers to short strings that tests compare.
 
 use crate::{Answer, Fate, Kind};
 

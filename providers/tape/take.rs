@@ -1,8 +1,8 @@
-//! A recorded request with its reply.
+//! A recorded request with its response.
 
 use super::Hostile;
 
-/// An expected request and its reply.
+/// An expected request and its response.
 #[derive(Debug, Clone)]
 pub(crate) struct Take {
     pub(super) method: &'static str,
@@ -12,7 +12,7 @@ pub(crate) struct Take {
     pub(super) answer: Play,
 }
 
-/// The kind of reply.
+/// The kind of response.
 #[derive(Debug, Clone)]
 pub(super) enum Play {
     Reply {
@@ -24,7 +24,7 @@ pub(super) enum Play {
 }
 
 impl Take {
-    /// A GET of exactly this path and query. By default, the reply is an empty JSON object.
+    /// A GET of exactly this path and query. By default, the response is an empty JSON object.
     pub(crate) fn get(target: &str) -> Self {
         Self::of("GET", target)
     }
@@ -77,7 +77,7 @@ impl Take {
         self
     }
 
-    /// Adds a header to the reply.
+    /// Adds a header to the response.
     pub(crate) fn reply_header(mut self, name: &str, value: &str) -> Self {
         if let Play::Reply { headers, .. } = &mut self.answer {
             headers.retain(|(known, _)| known != name);
@@ -86,7 +86,7 @@ impl Take {
         self
     }
 
-    /// Replies with a bad reply.
+    /// Replies with a bad response.
     pub(crate) fn hostile(mut self, hostile: Hostile) -> Self {
         self.answer = Play::Hostile(hostile);
         self

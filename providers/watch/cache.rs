@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Contact, Query, place};
 
-/// The largest file. Chosen: 10,000 contacts take about 2 MiB.
+/// Maximum file size: 10,000 contacts take about 2 MiB.
 const BYTES_MAX: u64 = 4 << 20;
 
-/// The most contacts that are stored, far more than any cluster has servers.
+/// Maximum number of contacts that are stored, far more than any cluster has servers.
 const CONTACTS_MAX: usize = 10_000;
 
 /// The version of the file format.
@@ -32,7 +32,7 @@ pub struct CacheError {
     source: Arc<io::Error>,
 }
 
-/// The folder with the last answers.
+/// The directory with the last answers.
 #[derive(Debug)]
 pub(super) struct Cache {
     directory: PathBuf,

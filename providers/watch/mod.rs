@@ -1,4 +1,4 @@
-//! Looks several queries up again and again, and reports the changes as a stream.
+//! Polls several queries, and reports the changes as a stream.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -20,13 +20,13 @@
 //! ```
 //!
 //! Each query has its own task, time limit and interval, so one that hangs or fails does not delay
-//! the others. A contact stays until a complete answer lacks it: errors and answers with gaps
-//! remove nothing, and an [`Update`] says how old the information is.
+//! the others. A contact stays until a complete answer lacks it: errors and partial answers remove
+//! nothing, and an [`Update`] says how old the information is.
 //!
 //! After a complete answer, the next lookup follows after the refresh interval, or earlier if the
-//! answer is valid for less time. After an error or a gap, it follows when [`Retry`] says, or after
-//! a pause that doubles each time. A random part is added to each pause, so that many agents do not
-//! ask at the same moment.
+//! answer is valid for less time. After an error or a partial answer, it follows when [`Retry`]
+//! says, or after a delay that doubles each time. Jitter is added to each delay, so that many
+//! agents do not ask at the same moment.
 
 mod cache;
 #[cfg(test)]
@@ -54,7 +54,7 @@ use crate::Retry;
 
 use self::cache::Cache;
 
-/// How many updates may wait for a slow reader. Beyond it, the lookups wait.
+/// How many updates may wait for a slow reader. When the queue is full, the lookups wait.
 const UPDATES_MAX: usize = 16;
 
 /// The default refresh interval.
@@ -121,9 +121,9 @@ impl Watch {
         self
     }
 
-    /// Stores the last complete answer of each query in a file in this folder, with mode 0600 and
-    /// at most 4 MiB. It contains addresses, ports, ids, zones and names, and the query with its
-    /// secrets masked, but no tags. At the next start it is reported at once, marked as old. A
+    /// Stores the last complete answer of each query in a file in this directory, with mode 0600
+    /// and at most 4 MiB. It contains addresses, ports, ids, zones and names, and the query with
+    /// its secrets masked, but no tags. At the next start it is reported at once, marked as old. A
     /// damaged file, or one of another query, is ignored.
     #[must_use]
     pub fn with_cache(mut self, folder: impl Into<PathBuf>) -> Self {
@@ -157,8 +157,8 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// The next change; `None` if no more can come, because there are no queries or each was
-    /// refused for good.
+    /// The next change; `None` if no more can come, because there are no queries or each failed
+    /// permanently.
     ///
     /// # Cancel safety
     /// No update is lost.

@@ -6,32 +6,31 @@ use std::time::Duration;
 
 use crate::{Answer, ResolveError, Retry};
 
-/// The shortest interval, whatever the answer's TTL is. Chosen: name servers rarely use a smaller
-/// TTL.
+/// Minimum interval between lookups, whatever the answer's TTL is. Name servers rarely use a
+/// smaller TTL.
 pub(super) const REFRESH_MIN: Duration = Duration::from_secs(1);
 
-/// The first pause after an error is between half of this duration and all of it. It doubles with
-/// each error.
+/// Backoff after the first error; jitter takes off up to half. It doubles with each error.
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 
-/// The first pause after an answer with gaps. Chosen: the contacts that were found are enough to
-/// join, and an API that fails partly is probably overloaded.
+/// Backoff after the first partial answer. It is longer than after an error, because the contacts
+/// that were found are enough to join, and an API that fails partly is probably overloaded.
 const BACKOFF_PARTIAL: Duration = Duration::from_secs(10);
 
-/// After a pause that an API asked for, each caller waits for an extra random time, so that callers
-/// do not all return at once. The range of that random time is at least this long.
+/// Minimum range of the jitter added to a `Retry-After` delay, so that clients do not all retry at
+/// once.
 const JITTER_MIN: Duration = Duration::from_secs(10);
 
 /// Limits for the interval of a query.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
-    /// The shortest interval that its provider allows.
+    /// Minimum interval that the provider allows.
     pub(super) min: Duration,
-    /// The longest interval while lookups succeed.
+    /// Maximum interval while lookups succeed.
     pub(super) refresh: Duration,
 }
 
-/// The pause until the next lookup; `None` if no further one is needed. `failures` is the number of
+/// The delay until the next lookup; `None` if no further one is needed. `failures` is the number of
 /// consecutive lookups without a complete answer, including this one.
 pub(super) fn delay(
     outcome: Result<&Answer, &ResolveError>,
@@ -59,7 +58,7 @@ pub(super) fn delay(
         Ok(answer) => {
             let retries = answer.gaps.iter().map(|gap| gap.error.retry());
             let pauses = retries.map(|retry| again(BACKOFF_PARTIAL, retry));
-            // A part that was refused for good is requested again together with the others.
+            // A part that failed permanently is requested again together with the others.
             Some(pauses.flatten().max().unwrap_or(refresh))
         }
     };

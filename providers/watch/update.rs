@@ -31,7 +31,7 @@ pub struct Update {
     pub since: Option<SystemTime>,
     /// The error of the last lookup, if it failed.
     pub error: Option<ResolveError>,
-    /// The time of the next lookup; `None` if the query was refused for good.
+    /// The time of the next lookup; `None` if the query failed permanently.
     pub next: Option<SystemTime>,
     /// Why the last answer could not be stored.
     pub cache_error: Option<CacheError>,

@@ -3,7 +3,7 @@
 //! API: <https://docs.aws.amazon.com/AmazonECS/latest/APIReference/Welcome.html>, version
 //! 2014-11-13, read 2026. `ListClusters` and `ListTasks` return a hundred ARNs per page, and
 //! `DescribeTasks` the details of up to a hundred tasks, including their tags. A cluster that
-//! cannot be read is a gap with its name.
+//! cannot be read is reported by name as a [`crate::Gap`].
 
 mod api;
 mod tasks;
@@ -17,7 +17,7 @@ use super::regions::Part;
 use super::settings::Settings;
 use api::{Api, List};
 
-/// The most ARNs that one call returns, and the most tasks that one call describes.
+/// Maximum number of ARNs that one call returns, and the most tasks that one call describes.
 const BATCH: usize = 100;
 
 const CLUSTERS: &str = "ListClusters";

@@ -1,4 +1,4 @@
-//! Converts a reply of `DescribeTasks` to instances.
+//! Converts a response of `DescribeTasks` to instances.
 //!
 //! Tasks with their own network interface (mode `awsvpc`) have addresses. In the modes `bridge` and
 //! `host`, a task uses the interface of its host, which ECS does not name. Such tasks are left out,
@@ -107,7 +107,7 @@ struct Interface {
     ipv6_address: Option<String>,
 }
 
-/// Adds the tasks of a reply.
+/// Adds the tasks of a response.
 pub(super) fn add(
     described: Described,
     settings: &Settings,
@@ -118,7 +118,7 @@ pub(super) fn add(
     }
     for failure in described.failures {
         if failure.reason != ENDED {
-            let error = failure::shape(OPERATION, "does not tell of a task that it listed");
+            let error = failure::shape(OPERATION, "does not describe a task that was listed");
             let error = error.with("reason", &failure.reason);
             seen.gap(format!("task {}", failure.arn), error);
         }
@@ -189,7 +189,7 @@ fn addresses(task: &Task, settings: &Settings) -> Result<Vec<Address>, ResolveEr
     let mut found: Vec<Address> = Vec::new();
     for (attachment, text) in of_attachments.chain(of_containers) {
         let ip: IpAddr = text.parse().map_err(|_not_an_address| {
-            failure::shape(OPERATION, "an address that is none")
+            failure::shape(OPERATION, "an invalid IP address")
                 .with("task", &task.arn)
                 .with("address", text)
         })?;

@@ -1,6 +1,6 @@
 //! One query to one name server.
 //!
-//! It uses UDP, and TCP if the reply does not fit. The socket is connected, so it receives only
+//! It uses UDP, and TCP if the response does not fit. The socket is connected, so it receives only
 //! from the server, and reports at once if no server listens there.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -15,13 +15,14 @@ use tokio::time::timeout;
 
 use super::settings::Settings;
 
-/// The largest reply over UDP. It passes any network without fragmentation (DNS flag day 2020).
+/// Maximum response size over UDP. This size passes any network without fragmentation (DNS flag day
+/// 2020).
 const UDP_BYTES: u16 = 1_232;
 
-/// The reply of a server, whatever it says.
+/// Sends a query and returns the response, whatever its response code.
 ///
 /// # Errors
-/// [`NetError`] if there was no valid reply within the time limit of the settings.
+/// [`NetError`] if there was no valid response within the time limit of the settings.
 pub(super) async fn ask(
     server: SocketAddr,
     name: &Name,
@@ -79,7 +80,7 @@ async fn over_udp(server: SocketAddr, question: &Message) -> Result<Message, Net
     loop {
         let length = socket.recv(&mut buffer).await.map_err(io)?;
         let reply = Message::from_vec(buffer.get(..length).unwrap_or_default());
-        // A reply to another question is late or forged.
+        // A response to another question is late or forged.
         if let Ok(reply) = reply
             && is_answer(&reply, question)
         {
@@ -99,7 +100,7 @@ async fn over_tcp(server: SocketAddr, question: &Message) -> Result<Message, Net
     stream.read_exact(&mut reply).await.map_err(io)?;
     let reply = Message::from_vec(&reply).ok();
     let reply = reply.filter(|reply| is_answer(reply, question));
-    reply.ok_or(NetError::Message("a reply that is none to the question"))
+    reply.ok_or(NetError::Message("the response does not match the query"))
 }
 
 /// Whether a message replies to a question. Replies that report a format error need not repeat the

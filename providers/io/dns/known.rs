@@ -1,4 +1,4 @@
-//! The known addresses of a name, and what could not be found out.
+//! The result of resolving a name, which may be partial.
 //!
 //! This module does no I/O. If the query for one address family fails, the addresses of the other
 //! are still used, and the error is kept.
@@ -15,7 +15,7 @@ pub struct Known {
     pub ips: Vec<IpAddr>,
     /// How long they are valid: the shortest lifetime; `None` if unknown.
     pub ttl: Option<Duration>,
-    /// The error for the part that is unknown. Without any address, the reason why there is none.
+    /// The error of an address family whose query failed, or the reason why `ips` is empty.
     pub error: Option<DnsError>,
 }
 

@@ -126,7 +126,7 @@ pub enum RecordData {
         /// The host, without a dot at the end.
         target: String,
     },
-    /// A text, with its strings joined. Bytes that are not UTF-8 are replaced.
+    /// A string, with its strings joined. Bytes that are not UTF-8 are replaced.
     Text(String),
 }
 
@@ -144,8 +144,8 @@ pub trait Dns: fmt::Debug + Send + Sync {
     }
 
     /// The addresses of a name for all these record types together: with a search list, all come
-    /// from the same complete name. If `server` is given, it is asked instead of the hosts file and
-    /// the system's servers.
+    /// from the same fully qualified name. If `server` is given, it is asked instead of the hosts
+    /// file and the system's servers.
     ///
     /// The default implementation uses [`Dns::ask`] if that is supported, and otherwise all
     /// addresses.

@@ -1,4 +1,4 @@
-//! Applies the search list to incomplete names, and asks several name servers in order.
+//! Applies the search list to unqualified names, and asks several name servers in order.
 //!
 //! It follows resolv.conf(5), with one difference: if the name servers fail or do not answer for a
 //! name, the search ends. The next name of the search list might exist and belong to another
@@ -62,7 +62,7 @@ pub(super) async fn ask(
     vec![Err(miss.into_error(owned()))]
 }
 
-/// The complete names that may be meant, in the order in which they are tried.
+/// The fully qualified names that may be meant, in the order in which they are tried.
 pub(super) fn candidates(name: &Name, settings: &Settings) -> Vec<Name> {
     let mut whole = name.clone();
     whole.set_fqdn(true);
@@ -127,7 +127,7 @@ fn in_turn(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
     servers.skip(first).chain(before)
 }
 
-/// The records of this type in a reply. If the server refuses or fails, the next one has to be
+/// The records of this type in a response. If the server refuses or fails, the next one has to be
 /// asked.
 fn judge(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Miss> {
     match reply.metadata.response_code {
@@ -144,13 +144,13 @@ fn judge(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Miss> {
     let is_referral = !head.authoritative && !head.recursion_available && reply.answers.is_empty();
     if is_referral && !reply.authorities.is_empty() {
         return Err(Miss::Unknown(NetError::Message(
-            "the server asks no others",
+            "the server does not offer recursion",
         )));
     }
     Err(Miss::NoRecord)
 }
 
-/// The records of this type. The reply may also contain CNAME records.
+/// The records of this type. The response may also contain CNAME records.
 fn records(reply: &Message, kind: RecordType) -> Vec<Record> {
     let of_kind = reply.answers.iter().filter(|one| one.record_type() == kind);
     let read = of_kind.filter_map(|record| {

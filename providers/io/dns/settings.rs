@@ -22,7 +22,7 @@ const SERVERS_MAX: usize = 3;
 pub(super) struct Settings {
     /// The name servers, in order.
     pub(super) servers: Vec<SocketAddr>,
-    /// The search list for incomplete names.
+    /// The search list for unqualified names.
     pub(super) search: Vec<Name>,
     /// The time limit for one server.
     pub(super) timeout: Duration,

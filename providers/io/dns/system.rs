@@ -95,7 +95,7 @@ fn own(file: &str, host: &str) -> Vec<IpAddr> {
     ips
 }
 
-/// The addresses for these record types. They may change at any time.
+/// The addresses of these record types, with a TTL of zero because the hosts file may change.
 fn chosen(host: &str, ips: &[IpAddr], kinds: &[RecordKind]) -> Result<Vec<Record>, DnsError> {
     let wanted = ips
         .iter()

@@ -332,7 +332,12 @@ async fn a_program_that_fails_is_told_with_its_words_and_without_its_secrets() {
     let error = recorder
         .ask("context=of-program kubeconfig=/k", ME, &files)
         .await;
-    assert!(error.unwrap_err().to_string().contains("nobody is there"));
+    assert!(
+        error
+            .unwrap_err()
+            .to_string()
+            .contains("interactive terminal")
+    );
     assert!(recorder.ran.lock().unwrap().is_empty());
 }
 
