@@ -39,7 +39,7 @@ upgrade:
 
 # Check that programs written for a released commit compile with the current providers; needs `cargo install cargo-semver-checks`.
 semver COMMIT="c5d092a":
-    cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --only-explicit-features
+    cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
 
 # Test network cuts, in separate network namespaces; needs root and `ip`.
 netns:
