@@ -30,8 +30,6 @@ pub enum Kind {
     Credentials,
     /// The credentials are valid but lack a permission.
     Denied,
-    /// The query names a group, cluster or project that does not exist. It may be created later.
-    Absent,
     /// Too many requests.
     Throttled,
     /// The API is down, or cannot be reached.
@@ -43,6 +41,8 @@ pub enum Kind {
     Answer,
     /// A bug in this crate.
     Internal,
+    /// The query names a group, cluster or project that does not exist. It may be created later.
+    Absent,
 }
 
 impl Kind {
