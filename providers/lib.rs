@@ -261,7 +261,7 @@ pub fn pace(query: &Query) -> Pace {
 }
 
 /// Masks secrets in any string, and puts it on one line. For a config string, valid or not, it
-/// shows the names of keys, and the values that are not secret according to the provider's table,
+/// shows known key names, and the values that are not secret according to the provider's table,
 /// without users and query strings of URLs; everything else becomes `****`. For other strings, such
 /// as an address, it masks what follows a `=` or the name of a secret, and the same parts of URLs.
 pub fn redact(text: &str) -> String {

@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
-use super::kubeconfig::{self, Chosen, File, User};
+use super::kubeconfig::{self, Chosen, Cluster, File, User};
 use super::{NAME, keys, plugin};
 use crate::{
     BoxFuture, FileError, Http, HttpError, Identity, Io, Kind, Lookup, Reply, Request,
@@ -192,17 +192,7 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
         user,
         namespace,
     } = kubeconfig::choose(all, context).map_err(|why| wrong(&why))?;
-    let skips_verify = cluster.insecure_skip_tls_verify && !is_given(lookup, "ca_file");
-    if skips_verify && cluster.server.starts_with("https") {
-        return Err(wrong(
-            "has `insecure-skip-tls-verify`, which is not done; name the server's CA by `ca_file`",
-        ));
-    }
-    if cluster.proxy_url.is_some() && !is_given(lookup, "proxy") {
-        return Err(wrong(
-            "has `proxy-url`, which is not read; name it by `proxy`",
-        ));
-    }
+    check_cluster(lookup, &cluster).map_err(wrong)?;
     let mut login = login_of(lookup, &user, &wrong).await?;
     let (data, path) = (
         &cluster.certificate_authority_data,
@@ -219,6 +209,20 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
         lookup.io.clone().with_http(http)
     });
     Ok(login)
+}
+
+/// Refuses settings of the cluster that a key of the query has to replace.
+fn check_cluster(lookup: Lookup<'_>, cluster: &Cluster) -> Result<(), &'static str> {
+    let skips_verify = cluster.insecure_skip_tls_verify && !is_given(lookup, "ca_file");
+    if skips_verify && cluster.server.starts_with("https") {
+        return Err(
+            "has `insecure-skip-tls-verify`, which is not done; name the server's CA by `ca_file`",
+        );
+    }
+    if cluster.proxy_url.is_some() && !is_given(lookup, "proxy") {
+        return Err("has `proxy-url`, which is not read; name it by `proxy`");
+    }
+    Ok(())
 }
 
 async fn login_of(
