@@ -144,4 +144,7 @@ pub mod adr {
     pub mod adr_0022_keyring {}
     #[doc = include_str!("adr/0023-config-is-plain-data.md")]
     pub mod adr_0023_config_is_plain_data {}
+
+    #[doc = include_str!("adr/0024-watch-and-join.md")]
+    pub mod adr_0024_watch_and_join {}
 }
