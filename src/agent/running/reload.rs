@@ -100,7 +100,12 @@ impl Settings {
     /// # Errors
     /// If the settings are invalid or a file cannot be used. Nothing is applied then.
     pub(crate) fn reload(&self, reload: &Reload) -> Result<(), String> {
-        let (next, keys, [rpc, https]) = Self::read(reload).inspect_err(|mistakes| {
+        let Loaded {
+            next,
+            keys,
+            rpc,
+            https,
+        } = Self::read(reload).inspect_err(|mistakes| {
             error!(target: "agent", error = mistakes, "settings not reloaded, the old ones stay");
         })?;
         let before = self.now();
@@ -148,15 +153,28 @@ impl Settings {
         Ok(())
     }
 
-    /// Reads the settings, the gossip keys, and the certificates for the server port and for HTTPS.
-    fn read(reload: &Reload) -> Result<(Config, Option<Keys>, [Tls; 2]), String> {
+    /// Reads and validates everything, without applying it.
+    fn read(reload: &Reload) -> Result<Loaded, String> {
         let next = (reload.load)()?;
         let keys = gossip_keys::of(&next).map_err(|mistake| mistake.to_string())?;
         let https = Tls::load(&next.tls_of_https());
         let https = https.map_err(|mistake| mistake.to_string())?;
         let rpc = Tls::load(&next.tls_of_rpc()).map_err(|mistake| mistake.to_string())?;
-        Ok((next, keys, [rpc, https]))
+        Ok(Loaded {
+            next,
+            keys,
+            rpc,
+            https,
+        })
     }
+}
+
+/// The new settings, with the gossip keys and the certificates that they name.
+struct Loaded {
+    next: Config,
+    keys: Option<Keys>,
+    rpc: Tls,
+    https: Tls,
 }
 
 /// Whether this setting is a gossip key.
