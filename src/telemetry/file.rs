@@ -87,10 +87,13 @@ impl LogFile {
         (self.since, self.bytes) = (SystemTime::now(), 0);
         let end = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let (prefix, suffix) = self.name_parts();
-        fs::rename(
-            &self.path,
-            self.path.with_file_name(format!("{prefix}{end}{suffix}")),
-        )?;
+        let rotated = self.path.with_file_name(format!("{prefix}{end}{suffix}"));
+        // If the file was deleted, there is nothing to rename, but a new file is still needed.
+        if let Err(error) = fs::rename(&self.path, rotated)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            return Err(error);
+        }
         self.file = append(&self.path)?;
         self.remove_old()
     }
@@ -151,6 +154,21 @@ mod tests {
         let mut names: Vec<String> = entries.map(name).collect();
         names.sort();
         names
+    }
+
+    #[test]
+    fn a_deleted_file_is_recreated_at_the_next_rotation() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.log");
+        let rotation = Rotation {
+            max_bytes: 4,
+            ..Rotation::default()
+        };
+        let mut log = LogFile::open(&path, rotation).unwrap();
+        log.write_line(b"one\n").unwrap();
+        fs::remove_file(&path).unwrap();
+        log.write_line(b"two\n").unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "two\n");
     }
 
     #[test]
