@@ -5,7 +5,7 @@
 //!
 //! | timer | 5 | 1 | constraint |
 //! |---|---|---|---|
-//! | heartbeat | 150 | 60 | three fit into a lease |
+//! | heartbeat | 190 | 76 | fits into a lease together with a slow round trip |
 //! | heartbeat timeout | 350 | 140 | a later response to a heartbeat is ignored |
 //! | vote timeout | 375 | 150 | covers one round trip and one fsync on the voter |
 //! | lease | 500 | 200 | openraft accepts writes only if a quorum responded this recently |
@@ -15,13 +15,13 @@
 //! Voters start elections in a fixed order (see `pace`). The first voter probes the leader's port
 //! after 350 ms of silence. If the leader was killed, the port is closed, and the voter starts an
 //! election 15 ms after the lease expires. Pre-vote, vote and first entry take 10 to 40 ms, with
-//! two fsyncs. The last heartbeat was sent up to 150 ms before the kill, so writes resume **0.38 to
+//! two fsyncs. The last heartbeat was sent up to 190 ms before the kill, so writes resume **0.34 to
 //! 0.56 s** after the kill. If the probe times out (the machine is gone or stalled), the voter
 //! waits 200 ms longer. If the first voter has died too, or lacks entries, the next voter starts
 //! 375 ms later.
 //!
 //! A spurious election needs a majority of voters that heard nothing from the leader for 500 ms if
-//! its port is closed, or otherwise for 700 ms (four heartbeats). If only one voter loses contact
+//! its port is closed, or otherwise for 700 ms (three heartbeats). If only one voter loses contact
 //! with the leader, its pre-vote fails.
 //!
 //! # How slow a link may be
@@ -136,7 +136,7 @@ impl Timers {
 
     /// The time between two heartbeats.
     pub(super) const fn heartbeat(self) -> Duration {
-        self.percent(30)
+        self.percent(38)
     }
 
     /// Timeout for the response to a heartbeat.

@@ -15,7 +15,7 @@ use super::status::{Metrics, ServerMetrics, Status, StatusWatch};
 use crate::types::RaftId;
 
 /// How often the status is polled. openraft sends no event when a leader stops responding.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The leader and the configuration. On a client it is empty and never changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::agent::peers::Peers;
@@ -30,11 +30,13 @@ use health::Health;
 use member_nodes::MemberNodes;
 use stale_nodes::StaleNodes;
 
-/// How often a leader checks the servers: no event reports that a learner has caught up or become
-/// stable.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a leader checks the health of the servers.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The shorter interval while there are learners. No event reports that a learner has caught up or
+/// become stable.
+const LEARNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A peer that responded to raft within this time (about a dozen heartbeats) counts as alive,
+/// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
 /// regardless of its gossip status.
 const ANSWERING: Duration = Duration::from_secs(2);
 
@@ -69,8 +71,6 @@ impl Reconciler {
         let mut member_nodes = MemberNodes::default();
         let mut members = self.gossip.watch();
         let mut view = self.raft_view.clone();
-        let mut tick = interval(POLL_INTERVAL);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             members.borrow_and_update();
             if let Some(cluster) = cluster().filter(|_| self.raft.status().is_leader()) {
@@ -81,8 +81,14 @@ impl Reconciler {
                     member_nodes.sweep(&self.raft, &members).await;
                 }
             }
+            let has_learners = self.raft.status().learners().next().is_some();
+            let pause = if has_learners {
+                LEARNER_POLL_INTERVAL
+            } else {
+                POLL_INTERVAL
+            };
             tokio::select! {
-                _ = tick.tick() => {}
+                () = sleep(pause) => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
