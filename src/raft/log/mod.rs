@@ -268,14 +268,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         match &mut *self.lock()? {
-            Kind::Disk(log) => log.append(entries, callback),
-            Kind::Journal(log) => log.append(entries, callback),
+            Kind::Disk(log) => log.append(entries, callback)?,
+            Kind::Journal(log) => return log.append(entries, callback),
             Kind::Memory(log) => {
                 log.append(entries);
                 callback.io_completed(Ok(()));
-                Ok(())
+                return Ok(());
             }
         }
+        // Let other tasks queue their writes, which then share the next append. tokio runs a woken
+        // task first, so openraft's core would otherwise handle every write on its own.
+        tokio::task::yield_now().await;
+        Ok(())
     }
 
     /// Truncates the log and waits until the truncation is durable. openraft may next install a
