@@ -24,7 +24,7 @@ pub enum GossipError {
         /// The I/O error.
         source: io::Error,
     },
-    /// Other agents cannot connect to the advertised address, such as `0.0.0.0`.
+    /// The advertised address is one that other agents cannot connect to, such as `0.0.0.0`.
     #[error(
         "advertising {addr}: other agents cannot connect to this address; set `advertise_addr`"
     )]
@@ -108,7 +108,8 @@ pub enum GossipError {
         /// The address.
         addr: SocketAddr,
     },
-    /// One agent refused the other. Nothing was merged.
+    /// One agent refused the other because of a conflict, such as a duplicate node name. No member
+    /// list was merged.
     #[error("{conflict}")]
     Refused {
         /// The address.
@@ -116,8 +117,8 @@ pub enum GossipError {
         /// The conflict as this agent sees it.
         conflict: Box<Conflict>,
     },
-    /// The remote agent has no cluster yet, and defers incoming joins until it has tried its own
-    /// join sources.
+    /// The remote agent has no cluster yet. It postpones incoming joins until it has tried the
+    /// addresses that it was itself configured to join.
     #[error("{addr} has just started and asks its own sources first")]
     Early {
         /// The remote agent's address.

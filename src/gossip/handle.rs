@@ -145,16 +145,16 @@ impl Gossip {
         report
     }
 
-    /// Stops deferring incoming joins; call this once the join sources have been tried. If they led
-    /// to no cluster, the deferred member lists are merged now. From then on, any remote peer may
-    /// add this agent to its cluster.
+    /// Starts accepting incoming joins, so that any peer may add this agent to its cluster. Call
+    /// this once the agent has tried its own join sources, such as `retry_join`. If they led to no
+    /// cluster, the member lists that peers sent in the meantime are merged now.
     pub fn open(&self) {
         self.driver.step(Machine::open);
     }
 
-    /// The clusters known to exist, while this agent has no cluster id of its own. Includes
-    /// clusters whose joins were deferred until [`Self::open`] or failed with a conflict. A cluster
-    /// is remembered for ten minutes after the last contact.
+    /// The ids of the clusters that this agent has heard of while it has no cluster id itself. A
+    /// cluster counts even if its join was postponed until [`Self::open`] or failed with a
+    /// conflict. Each is remembered for ten minutes after the last contact.
     pub fn heard_of(&self) -> BTreeSet<ClusterId> {
         self.driver.step(Machine::heard_of)
     }
@@ -169,8 +169,8 @@ impl Gossip {
         self.driver.watch_members()
     }
 
-    /// Subscribes to the recent conflicts, most recent first. A recurring conflict is updated every
-    /// second.
+    /// Subscribes to recent conflicts between agents, such as duplicate node names, newest first. A
+    /// recurring conflict is updated every second.
     pub fn conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
         self.driver.watch_conflicts()
     }
@@ -249,7 +249,8 @@ impl Gossip {
             .step(|it, _| Some(it.detector.coordinates.as_ref()?.own()))
     }
 
-    /// The fingerprints of the keys, and which of them other members use; `None` without a key.
+    /// The fingerprints of this agent's gossip keys, and which of those keys other members use.
+    /// Returns `None` if this agent has no key.
     pub fn shown_keys(&self) -> Option<ShownKeys> {
         self.driver.step(|machine, _| machine.shown_keys())
     }

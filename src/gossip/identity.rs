@@ -23,7 +23,7 @@ pub(crate) struct Life {
 /// The identity that the failure detector knows a member by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
-    /// Stays the same across restarts and changes of address.
+    /// The member's node id, which stays the same across restarts and changes of address.
     pub(crate) node_id: NodeId,
     /// The member's gossip address.
     pub(crate) addr: SocketAddr,
@@ -48,7 +48,8 @@ impl Identity {
 impl foca::Identity for Identity {
     type Addr = NodeId;
 
-    /// A process that learns that it was declared down rejoins at once.
+    /// Returns the identity under which this agent rejoins. foca calls this as soon as it learns
+    /// that this agent was declared down.
     fn renew(&self) -> Option<Self> {
         let renewal = self.life.renewal.checked_add(1)?;
         let life = Life {
@@ -62,8 +63,9 @@ impl foca::Identity for Identity {
         self.node_id
     }
 
-    /// The identity with the later `life` wins. Equal values at two addresses result from a copied
-    /// data directory; the address breaks the tie, so that all members agree.
+    /// Decides between two identities with the same node id: the one that started or rejoined later
+    /// wins. A copied data directory can cause a tie. The higher address then wins, so that all
+    /// members agree.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, self.addr) > (adversary.life, adversary.addr)
     }

@@ -85,8 +85,8 @@ impl Key {
         let (len, hashed) = (bytes.len(), digest(&SHA256, bytes));
         let (algorithm, material) = match len {
             16 => (&AES_128_GCM, bytes),
-            // ring has no AES-192, so a 24-byte key is hashed to an AES-256 key. The hash is as
-            // strong as the key, and equal on all members.
+            // The `ring` crate has no AES-192, so a 24-byte key is hashed to an AES-256 key. The
+            // hash is as strong as the key, and the same on all members.
             24 => (&AES_256_GCM, hashed.as_ref()),
             _ => (&AES_256_GCM, bytes),
         };

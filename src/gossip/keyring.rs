@@ -27,8 +27,8 @@ pub(crate) trait KeyringFile: fmt::Debug + Send {
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
 }
 
-/// The state of the configured keys and of the stored keyring. Methods that take `&mut self` may
-/// block on the disk.
+/// Tracks the gossip keys from the configuration and those from the keyring file, and decides which
+/// to use. Methods that take `&mut self` may block on the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Keyring {
     configured: Vec<Fingerprint>,
@@ -83,9 +83,10 @@ impl Keyring {
         Ok(self.managed.clone().or(Some(keys)))
     }
 
-    /// Applies a configuration edit to the stored keys, if the edit only selects an installed key
-    /// as primary or only removes keys. Such an edit may be part of a key rotation, and reverting
-    /// to the configured keys could isolate this agent. Returns `None` for any other edit.
+    /// Applies an edit of the configured keys to the stored keys (`managed`). Two kinds of edit are
+    /// supported: making an installed key primary, and removing keys. Either may be part of a key
+    /// rotation, during which discarding the stored keys could isolate this agent. Returns `None`
+    /// for any other edit, including one that does both.
     fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
         if configured.get(1..) == self.configured.get(1..) {
             return managed.changed(&KeyChange::Use(keys.own().clone())).ok();

@@ -6,7 +6,7 @@ use super::wire::Record;
 use super::{Key, Keys};
 use crate::types::{Announcement, NodeId, Role};
 
-/// The announcement of a blank client in `dc1`. The number is its node id and its port.
+/// The announcement of a client in `dc1` that has no cluster id. `number` is its node id and port.
 pub(crate) fn says(name: &str, number: u16) -> Announcement {
     Announcement {
         node_id: NodeId::new(u128::from(number)),

@@ -36,7 +36,8 @@ impl<K: PartialEq> LogLimiter<K> {
         Self { interval, logged }
     }
 
-    /// Counts an event. If a line is due, returns the number of events since the last line.
+    /// Counts an event for `key`. If the caller should log it, returns the number of events for
+    /// that key since it was last logged.
     pub(crate) fn allow(&mut self, key: K, now: Instant) -> Option<u64> {
         let is_recent = |at| now.saturating_duration_since(at) < self.interval;
         if let Some(logged) = self.logged.iter_mut().find(|logged| logged.key == key) {
@@ -60,8 +61,8 @@ impl<K: PartialEq> LogLimiter<K> {
     }
 }
 
-/// A log event for a rejection between this agent and a peer, in either direction: in gossip, on
-/// the server port or during the TLS handshake.
+/// A log event saying that this agent rejected a peer, or that a peer rejected this agent. Used for
+/// gossip, the server port and TLS handshakes.
 pub(crate) struct Refusal<'a> {
     /// What happened, such as `gossip encryption key mismatch`.
     pub(crate) what: &'static str,

@@ -88,8 +88,8 @@ impl Listener for Listening {
 
 #[derive(Debug)]
 struct Port {
-    /// Sends bypass tokio, which would hold back the first datagrams until the socket is reported
-    /// writable.
+    /// The socket used for sending. It bypasses tokio, which would hold back the first datagrams
+    /// until the socket is reported writable.
     sending: std::net::UdpSocket,
     receiving: UdpSocket,
     addr: SocketAddr,

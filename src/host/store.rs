@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-/// Small files that are replaced atomically, and one append-only journal.
+/// A substitute for the data directory, such as a simulated disk. It holds small files that are
+/// replaced atomically, and one append-only journal.
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A file's content; `None` if there is none.
     ///

@@ -62,7 +62,7 @@ pub struct AutopilotConfigJson {
     pub last_contact_threshold: GoDuration,
     /// A server that trails the leader by more log entries than this is unhealthy.
     pub max_trailing_logs: u64,
-    /// Do not remove dead servers if fewer would remain.
+    /// Autopilot does not remove a dead server if fewer than this many servers would remain.
     pub min_quorum: u64,
     /// How long a new server has to be healthy before it becomes a voter.
     pub server_stabilization_time: GoDuration,
@@ -160,10 +160,10 @@ impl From<AutopilotConfigJson> for AutopilotConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct HealthJson {
-    /// Whether there are servers, and all are healthy.
+    /// Whether all servers are healthy; `false` if no servers are listed.
     pub(super) healthy: bool,
     failure_tolerance: u64,
-    /// Null until a new leader has checked the servers.
+    /// The health of each server; null until a newly elected leader has checked them.
     servers: Option<Vec<ServerHealthJson>>,
 }
 
@@ -252,7 +252,7 @@ pub struct AutopilotServerJson {
     pub name: String,
     /// The address of its raft port.
     pub address: String,
-    /// Its status in gossip: `alive`, `left`, `failed`, or `none` if gossip does not know it.
+    /// The server's gossip status: `alive`, `left`, `failed`, or `none` if it is not a member.
     pub node_status: String,
     /// Its program version.
     pub version: String,
@@ -260,7 +260,7 @@ pub struct AutopilotServerJson {
     pub last_contact: GoDuration,
     /// The leader's term if the server has responded during that term; otherwise 0.
     pub last_term: u64,
-    /// The last log index that it is known to have.
+    /// The last raft log index that the server is known to have.
     pub last_index: u64,
     /// Whether the server is alive, responds in time and keeps up with the leader's log.
     pub healthy: bool,

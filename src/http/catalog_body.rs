@@ -83,8 +83,8 @@ pub(super) fn node_of(mut body: Loose, meta: &str, datacenter: &str) -> Result<N
     })
 }
 
-/// Parses an instance of a service in the catalogue's format, in which the field `Service` is its
-/// name.
+/// Parses a service instance in the catalogue's JSON format, where the `Service` field holds the
+/// service name.
 pub(super) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
     let (id, name) = (body.text("ID")?, body.text("Service")?);
     if name.is_empty() {
@@ -183,7 +183,7 @@ fn kind_of(definition: &str) -> &'static str {
     found.map_or("", |(_, kind)| kind)
 }
 
-/// The body of `PUT /v1/session/create`. `own` is the name of this agent's node.
+/// Parses the body of `PUT /v1/session/create`. `own` is this agent's node name.
 pub(super) fn session(mut body: Loose, own: &str, id: SessionId) -> Result<Session, Refusal> {
     let node = body.text("Node")?;
     let behavior = body.text("Behavior")?;
@@ -298,7 +298,7 @@ fn weights(body: &mut Loose) -> Result<Weights, Refusal> {
         return Ok(Weights::default());
     };
     let (passing, warning) = (given.number("Passing")?, given.number("Warning")?);
-    // Clients that do not support weights send zeros.
+    // Treat a passing weight of 0 as unset, because clients that do not support weights send zeros.
     Ok(Weights {
         passing: passing.filter(|weight| *weight > 0).unwrap_or(1),
         warning: warning.filter(|weight| *weight > 0).unwrap_or(1),

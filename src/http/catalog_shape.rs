@@ -47,7 +47,7 @@ struct WeightsJson {
     warning: u32,
 }
 
-/// An instance of a service, shown with its node.
+/// A service instance without node fields, for responses that describe the node separately.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct NodeServiceJson {

@@ -13,8 +13,8 @@ use flate2::write::GzEncoder;
 /// anyway.
 const BYTES_MIN: u64 = 1_400;
 
-/// Larger bodies are compressed on the blocking thread pool. Compressing this many bytes takes an
-/// estimated millisecond.
+/// Maximum body size to compress directly on the async task, which takes an estimated millisecond.
+/// Larger bodies are compressed on the blocking thread pool.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// Whether a client accepts gzip.
@@ -35,7 +35,7 @@ pub(super) async fn compress(response: Response<Body>) -> Response<Body> {
         return response;
     }
     let (mut parts, body) = response.into_parts();
-    // This does not wait: the whole response is already in memory.
+    // `to_bytes` completes immediately, because the whole body is already in memory.
     let Ok(whole) = to_bytes(body, usize::MAX).await else {
         return Response::from_parts(parts, Body::empty());
     };

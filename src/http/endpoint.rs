@@ -47,11 +47,11 @@ impl Deref for Context {
 pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
-    /// The agent's gossip announcement at startup. Use it for the node name and datacenter, which
-    /// never change. [`Node::own`] also serialises every setting, which costs more than serving
-    /// most requests.
+    /// This agent's description of itself at startup. Read the node name and datacenter from here,
+    /// as they never change. Calling [`Node::own`] instead would serialise every setting, which
+    /// costs more than serving most requests.
     pub(super) own: Announcement,
-    /// Serialises `?filter` evaluation, so that concurrent filters cannot occupy every CPU.
+    /// Held while a `?filter` is evaluated, so that concurrent filters cannot occupy every CPU.
     pub(super) filtering: Mutex<()>,
     /// Held while a snapshot is restored.
     pub(super) restoring: Arc<Mutex<()>>,
@@ -65,7 +65,7 @@ pub(super) struct Shared {
 }
 
 impl Context {
-    /// `stopping` is cancelled when the agent is about to stop.
+    /// Creates the handlers' shared state. Cancel `stopping` when the agent is about to stop.
     pub(super) fn new(node: Arc<dyn Node>, stopping: CancellationToken) -> Self {
         let own = node.own().says;
         Self(Arc::new(Shared {
@@ -213,7 +213,7 @@ fn serve(
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
     let refuse = move |refusal: Refusal| {
-        // Do not log the parameters: one of them is the token.
+        // Log the path without the query string, which may contain a secret `?token`.
         debug!(%method, path, error = %refusal, "http request refused");
         refusal.into_response()
     };
@@ -292,8 +292,8 @@ fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
     const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
     let headers = response.headers_mut();
     headers.insert(POLICY, HeaderValue::from_static("allow"));
-    // The operator's own headers may contain `Vary: Origin` already, so append this value instead
-    // of replacing theirs.
+    // The configured `response_headers` may already include `Vary: Origin`, so append to that
+    // header instead of replacing it.
     headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     // A browser must not interpret stored values as web pages.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

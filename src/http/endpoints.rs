@@ -12,7 +12,7 @@ use super::v1::{
 };
 use super::v1::{agent_checks, agent_services};
 
-/// Handles a request that passed the common checks.
+/// An endpoint's handler. It runs after the method, access rules and parameters have been checked.
 type Handler = fn(Context, ApiRequest) -> BoxFuture<'static, Result<Reply, Refusal>>;
 
 /// An entry in the routing table.
@@ -34,7 +34,8 @@ pub(super) struct Endpoint {
 #[derive(Debug)]
 pub(super) struct Unsupported {
     pub(super) name: &'static str,
-    /// Values that are accepted because they have no effect.
+    /// Values of this query parameter that do not request the unsupported feature, and so are
+    /// accepted. An example is the empty value in `?wan=`.
     pub(super) harmless: &'static [&'static str],
     pub(super) why: &'static str,
 }
@@ -297,7 +298,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     ),
 ];
 
-/// An endpoint that reads a list from this agent's datacenter.
+/// Defines a GET endpoint that checks `?dc` and has no unsupported parameters.
 const fn list(path: &'static str, handler: Handler) -> Endpoint {
     row(path, GET, true, &[], handler)
 }

@@ -30,7 +30,7 @@ pub(crate) const OWN_ADDRESS: &str =
 /// an equivalent error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeError {
-    /// No leader was elected or reachable before the request's hold timeout expired.
+    /// No leader was elected or reachable within `rpc_hold_timeout`.
     #[error("No cluster leader")]
     NoLeader,
     /// This agent is a client and knows no server.
@@ -96,7 +96,7 @@ pub struct RaftPeer {
     pub address: SocketAddr,
     /// Whether it is the leader.
     pub is_leader: bool,
-    /// Whether it is a voter; otherwise it is a learner.
+    /// Whether the server is a raft voter rather than a learner.
     pub is_voter: bool,
     /// The last log index that the server is known to have. Only the leader can report this.
     pub last_index: u64,
@@ -120,13 +120,13 @@ pub struct AutopilotServer {
     pub name: String,
     /// The address of its raft port.
     pub address: SocketAddr,
-    /// Its status in gossip; `None` if gossip does not know it.
+    /// The server's gossip status; `None` if it is not in the member list.
     pub status: Option<MemberStatus>,
-    /// Its program version; empty if gossip does not know it.
+    /// The server's Quorate version; empty if it is not in the gossip member list.
     pub build: String,
     /// Whether it is the leader.
     pub is_leader: bool,
-    /// Whether it is a voter; otherwise it is a learner.
+    /// Whether the server is a raft voter rather than a learner.
     pub is_voter: bool,
     /// Whether the server is alive, responds in time and keeps up with the leader's log.
     pub is_healthy: bool,
@@ -134,7 +134,7 @@ pub struct AutopilotServer {
     pub last_contact: Option<Duration>,
     /// The leader's term if the server has responded during that term; otherwise 0.
     pub last_term: u64,
-    /// The last log index that it is known to have.
+    /// The last raft log index that the server is known to have.
     pub last_index: u64,
     /// When `is_healthy` last changed, in milliseconds since the Unix epoch.
     pub stable_since_ms: u64,
@@ -161,9 +161,9 @@ pub enum PeerName {
 /// A bootstrap attempt that an operator abandoned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Abandoned {
-    /// The id that the cluster would have had.
+    /// The id of the cluster that the abandoned bootstrap attempt would have created.
     pub cluster: ClusterId,
-    /// Names of the other members of the bootstrap.
+    /// The names of the other servers in the abandoned bootstrap attempt.
     pub others: Vec<String>,
     /// Whether raft had data for the abandoned cluster. If so, the agent restarts and deletes that
     /// data.
@@ -192,7 +192,7 @@ pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
 pub struct Own {
     /// What this agent announces by gossip.
     pub says: Announcement,
-    /// Every setting by its name, with secrets masked.
+    /// The agent's configuration settings by name, with secrets redacted.
     pub settings: serde_json::Value,
     /// The configured metadata of the node.
     pub meta: BTreeMap<String, String>,
@@ -302,14 +302,14 @@ pub trait Node: Send + Sync + 'static {
     /// Reports whether this agent is ready to serve, and if not, why. Does not block.
     fn why(&self) -> Report;
 
-    /// Reports the addresses that each join source returned, and the bootstrap's progress. Does not
-    /// block.
+    /// Reports the addresses that each join source (such as a `retry_join` entry) returned, and the
+    /// progress of bootstrapping the cluster. Does not block.
     fn why_details(&self) -> Details {
         Details::default()
     }
 
-    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed in
-    /// anything but elapsed times.
+    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed.
+    /// Elapsed times that merely grow do not count as a change.
     fn why_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }

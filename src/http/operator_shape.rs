@@ -16,12 +16,12 @@ pub(super) struct SuccessJson {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct AbandonedJson {
-    /// The id that the cluster would have had.
+    /// The id of the cluster that the abandoned bootstrap attempt would have created.
     pub cluster: String,
-    /// Names of the other members of the bootstrap. Each may still be bound by its promise to take
-    /// part.
+    /// The names of the other servers in the abandoned bootstrap attempt. Each may still be bound
+    /// by its own promise to take part in that attempt.
     pub others: Vec<String>,
-    /// Whether the agent restarts to delete the raft data of that cluster.
+    /// Whether the agent restarts to delete the raft data left by the abandoned bootstrap attempt.
     pub wipes_raft: bool,
 }
 

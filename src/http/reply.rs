@@ -19,7 +19,8 @@ use crate::definition::DefinitionError;
 use crate::services::ServicesError;
 use crate::types::LooseError;
 
-/// Plain text instead of HTML: a browser must not run what a client stored.
+/// The content type of text responses. It is never HTML, so that a browser does not run scripts in
+/// data that a client stored.
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain");
 /// The content type that Consul uses for JSON.
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -165,8 +166,8 @@ impl Refusal {
 }
 
 impl From<NodeError> for Refusal {
-    /// As in Consul, the status is 500 for all errors that are not the client's mistake, and also
-    /// for a member that does not exist.
+    /// Maps an agent error to an HTTP error. As in Consul, errors that are not the client's fault
+    /// get status 500. So does a request that names an unknown member.
     fn from(error: NodeError) -> Self {
         let reason = match &error {
             NodeError::NoLeader => Some("no-leader"),

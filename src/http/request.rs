@@ -75,7 +75,8 @@ impl Params {
         }
     }
 
-    /// Takes the defaults from the API's settings. `path` is the path of the endpoint.
+    /// Sets the configured defaults for omitted parameters, such as `?wait`. They depend on `path`,
+    /// the endpoint's path.
     pub(super) fn with_defaults(mut self, config: &HttpConfig, path: &str) -> Self {
         self.defaults = Defaults::new(config, path);
         self
@@ -119,8 +120,8 @@ impl Params {
         self.value(name).is_some()
     }
 
-    /// Whether the request applies to all keys under a prefix. Unlike Consul, this honours
-    /// `recurse=false`. Consul ignores the value, so such a DELETE removes the whole subtree there.
+    /// Whether the request applies to all keys under a prefix (`?recurse`). `recurse=false` turns
+    /// that off. Consul ignores the value, and deletes the whole subtree even with `recurse=false`.
     pub(super) fn recurses(&self) -> bool {
         let value = self.value("recurse");
         value.is_some_and(|value| !matches!(value, "false" | "0"))
@@ -224,13 +225,14 @@ pub(super) struct ApiRequest {
     /// A copy of the `Accept` header. Header values point into the connection's read buffer, so
     /// keeping one would make hyper allocate a second buffer of 8 KiB.
     pub(super) accept: Option<Box<str>>,
-    /// The mutex makes the request `Sync`, so that it can be borrowed across an `await`. It is
-    /// never contended.
+    /// The request body. The mutex only makes the request `Sync`, so that it can be borrowed across
+    /// an `await`; it is never contended.
     body: Mutex<Body>,
 }
 
 impl ApiRequest {
-    /// `rest` is the decoded path after the endpoint's own path.
+    /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
+    /// as `a/b` for `/v1/kv/a/b`.
     pub(super) fn new(request: Request, rest: String, params: Params, random: f64) -> Self {
         let (parts, body) = request.into_parts();
         let accept = parts.headers.get(header::ACCEPT);
@@ -287,7 +289,8 @@ impl ApiRequest {
     }
 }
 
-/// Maximum size of a request body in bytes, and the setting that the error message refers to.
+/// Maximum size of a request body in bytes, and the name of the setting to mention in the error
+/// when a body is too large.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BodyLimit {
     pub(super) max: usize,

@@ -1,4 +1,5 @@
-//! The operator's rules for the API: blocked paths, networks that may write, and headers.
+//! Enforces the HTTP API settings that block paths, restrict writes to certain client networks, and
+//! add response headers.
 
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Method, Response};
@@ -7,8 +8,8 @@ use super::listener::Origin;
 use super::reply::Refusal;
 use crate::config::HttpConfig;
 
-/// The operator's blocked paths, networks that may write, and extra headers, prepared for checking
-/// requests.
+/// The configured HTTP API policy: which paths are blocked, which client networks may write, and
+/// which headers are added to responses.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) config: HttpConfig,
@@ -37,7 +38,7 @@ impl Rules {
         Ok(())
     }
 
-    /// Refuses a write from a network that may only read.
+    /// Refuses a write from a client outside the `allow_write_from` networks, if any are set.
     pub(super) fn check_write(&self, method: &Method, origin: Origin) -> Result<(), Refusal> {
         let networks = &self.config.allow_write_from;
         if networks.is_empty() || method.is_safe() {
@@ -53,7 +54,7 @@ impl Rules {
         }
     }
 
-    /// Adds the operator's headers, except those that the response already has.
+    /// Adds the configured `response_headers`, except those that the response already has.
     pub(super) fn add_headers(&self, response: &mut Response<Body>) {
         for (name, value) in &self.headers {
             let entry = response.headers_mut().entry(name.clone());

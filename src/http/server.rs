@@ -175,7 +175,8 @@ impl Api {
             None => Some(connection.into_stream()),
             Some(tls) => {
                 let timeout = self.context.node.http().handshake_within;
-                // Boxed, so that the connection does not keep the handshake's 4 KiB while it is open.
+                // Box the handshake future, so that its 4 KiB are freed when it completes rather
+                // than when the connection closes.
                 Box::pin(connection.handshake(&tls, timeout)).await
             }
         };

@@ -42,7 +42,7 @@ pub struct MemberJson {
 }
 
 impl From<&Member> for MemberJson {
-    /// The protocol numbers are those of Consul 1.21, for clients that check them.
+    /// Converts a member. Reports Consul 1.21's protocol versions, for clients that check them.
     fn from(member: &Member) -> Self {
         Self {
             name: member.says.name.to_string(),
@@ -60,7 +60,7 @@ impl From<&Member> for MemberJson {
     }
 }
 
-/// The tags that Consul's clients read, and `cluster`, which Consul does not have.
+/// Builds a member's `Tags`: those that Consul clients read, plus Quorate's own `cluster` tag.
 fn tags(says: &Announcement) -> BTreeMap<String, String> {
     let mut tags: BTreeMap<&str, String> = BTreeMap::from([
         ("dc", says.datacenter.to_string()),
@@ -242,7 +242,7 @@ pub struct KvJson {
     pub flags: u64,
     /// The value in base64; null if it is empty.
     pub value: Option<String>,
-    /// The raft index at which it was created.
+    /// The raft index at which the key was created.
     pub create_index: u64,
     /// The raft index of its last change.
     pub modify_index: u64,
@@ -268,7 +268,7 @@ pub struct LockedKvJson {
     /// The key.
     #[serde(flatten)]
     pub kv: KvJson,
-    /// The session that holds its lock; omitted if there is none.
+    /// The session that holds the key's lock; omitted if the key is not locked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
 }
@@ -299,7 +299,8 @@ pub struct RaftConfigurationJson {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RaftServerJson {
-    /// The node id, as in Consul; the raft id if gossip does not know the server.
+    /// The server's node id, as in Consul. Falls back to its raft id if the server is not in the
+    /// gossip member list.
     #[serde(rename = "ID")]
     pub id: String,
     /// Name of the node, or `(unknown)`.
@@ -312,7 +313,7 @@ pub struct RaftServerJson {
     pub protocol_version: String,
     /// Whether it is a voter.
     pub voter: bool,
-    /// The last log index that it is known to have.
+    /// The last raft log index that the server is known to have.
     pub last_index: u64,
 }
 

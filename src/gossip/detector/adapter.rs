@@ -24,12 +24,12 @@ pub(crate) type Foca = foca::Foca<Identity, Codec, StdRng, NewsHandler>;
 /// `GossipNodes` and `IndirectChecks`).
 const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
-/// Minimum number of times an update is sent. SWIM's formula gives only two transmissions in a
-/// cluster of three, so a single lost datagram could make a member miss the update.
+/// Minimum number of times a membership update is gossiped. SWIM's formula gives only two
+/// transmissions in a cluster of three, so one lost datagram could make a member miss the update.
 const TRANSMISSIONS_MIN: u8 = 10;
 
-/// Extra transmissions for each doubling of the cluster size. A value of 2 proved too low: in a
-/// cluster of fifty, one agent never heard of a member's failure.
+/// How many more times an update is gossiped for each doubling of the cluster size. A value of 2
+/// proved too low: in a cluster of fifty, one agent never heard of a member's failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
 /// The suspicion timeout is constant until log2 of the cluster size exceeds this value.
@@ -44,8 +44,9 @@ pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &Shar
     Foca::with_custom_broadcast(identity, config(tuning, 1), rng, codec, NewsHandler)
 }
 
-/// The configuration for a pool of this many members. Suspicion and the number of transmissions
-/// grow with the logarithm of the size, as in memberlist (`SuspicionMult`, `RetransmitMult`).
+/// Builds foca's configuration for a cluster of this size. The suspicion timeout and the number of
+/// times an update is gossiped grow with the logarithm of the size, as in memberlist
+/// (`SuspicionMult`, `RetransmitMult`).
 pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
     let digits = doublings(members);
     let transmissions =
@@ -66,8 +67,8 @@ pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
     }
 }
 
-/// The suspicion timeout for a cluster of this size. A refutation takes longer to spread in a large
-/// cluster; up to 64 members it takes less than 0.5 s (measured).
+/// How long a member suspected of failure has to prove that it is alive. The timeout grows with the
+/// cluster, because the proof takes longer to spread (measured: under 0.5 s with up to 64 members).
 pub(crate) fn suspicion(tuning: &Tuning, members: usize) -> Duration {
     let digits = doublings(members).max(SUSPICION_DOUBLINGS);
     tuning.suspicion.saturating_mul(digits) / SUSPICION_DOUBLINGS
@@ -86,9 +87,9 @@ pub(crate) struct Output {
     pub(crate) payloads: Vec<(SocketAddr, Vec<u8>)>,
     /// Timers to set.
     pub(crate) timers: Vec<(Duration, Timer<Identity>)>,
-    /// A member came up, went down, or changed its identity.
+    /// Whether any member came up, went down, or changed its identity.
     pub(crate) changed: bool,
-    /// This agent was declared down and returned under this identity.
+    /// This agent's new identity, if it has just rejoined after being declared down.
     pub(crate) rejoined: Option<Identity>,
 }
 
@@ -128,8 +129,8 @@ pub(crate) struct Codec {
 impl foca::Codec<Identity> for Codec {
     type Error = CodecError;
 
-    /// Also copies this agent's incarnation number to the member table, because push/pulls need it
-    /// and foca exposes it nowhere else.
+    /// Encodes the header, and copies this agent's SWIM incarnation number from it to the member
+    /// table. Member list exchanges need that number, and foca exposes it nowhere else.
     fn encode_header(
         &mut self,
         header: &Header<Identity>,
@@ -149,9 +150,9 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)?;
         let mut table = self.table.lock();
         if !table.list.contains(&header.src) {
-            // Schedule a push/pull with the sender only if the datagram is addressed to this agent.
-            // It may be meant for the previous owner of this address, and contacting its sender
-            // could then pull a new agent into the wrong cluster.
+            // Exchange member lists with the unknown sender only if the datagram names this agent
+            // as its recipient. Otherwise it may be meant for an agent that used to have this
+            // address, and contacting the sender could pull this agent into the wrong cluster.
             if header.dst.node_id == table.list.own().node_id {
                 table.pending.unknown_sender = Some(header.src.addr);
             }

@@ -28,7 +28,8 @@ pub(crate) struct Coordinates {
 }
 
 impl Coordinates {
-    /// The node id seeds the random numbers, so that simulations stay repeatable.
+    /// Creates the initial coordinate. The random number generator is seeded with this agent's node
+    /// id, so that simulations are repeatable.
     pub(super) fn new(own: NodeId) -> Self {
         let seed = u64::try_from(own.bits() % u128::from(u64::MAX));
         Self {

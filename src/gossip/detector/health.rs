@@ -1,4 +1,5 @@
-//! Local health, as in Lifeguard: an overloaded agent is slower to declare others failed.
+//! Tracks whether this agent is overloaded, so that it can wait longer before it declares other
+//! members failed. This is the "local health" of Lifeguard, an extension of SWIM.
 
 use std::time::Duration;
 

@@ -83,9 +83,9 @@ impl Detector {
         self.swim.receive(payload)
     }
 
-    /// Runs the timers that are due. Returns `true` if the caller may run the periodic tick early.
-    /// That aligns the tick with foca's random probe, so an idle agent wakes once a second instead
-    /// of twice.
+    /// Runs the timers that are due. Returns `true` if the caller should run the once-a-second
+    /// `tick` now, even if it is not due yet. That aligns the tick with foca's probe of a random
+    /// member, so an idle agent wakes once a second instead of twice.
     pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) -> bool {
         let mut has_probed = false;
         while let Some((at, due)) = self.timers.pop(now) {
@@ -105,8 +105,9 @@ impl Detector {
         has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
     }
 
-    /// Runs once a second. Suspects the target of the last ring probe if it did not respond, and
-    /// starts the next ring probe.
+    /// Runs once a second. Marks the member pinged at the last tick as suspect if it did not
+    /// respond, and pings the live member that follows this agent by node id. Does neither unless
+    /// `is_probing` is set.
     pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
         self.health.tick();
         let silent = std::mem::take(&mut self.ring).awaited();
@@ -124,9 +125,11 @@ impl Detector {
         }
     }
 
-    /// Passes updates to foca. Returns whether there was anything to do.
+    /// Passes membership updates to foca. Returns `false` if there was nothing to do: there are no
+    /// updates, and this agent has not just rejoined.
     pub(crate) fn feed(&mut self, updates: Vec<Member<Identity>>) -> bool {
-        // After a rejoin, foca resumes probing at the next call, even with no updates.
+        // If this agent has just rejoined, call `apply` below even without updates: foca needs that
+        // call to resume probing.
         if let Some(own) = self.swim.output.rejoined.take() {
             self.suspicions.clear();
             self.table
@@ -152,7 +155,8 @@ impl Detector {
         self.swim.gossip_if_due(now);
         for (after, timer) in std::mem::take(&mut self.swim.output.timers) {
             match timer {
-                // A `Suspicion` takes the place of foca's fixed timeout.
+                // foca would declare the suspect down after a fixed timeout. Start a `Suspicion`
+                // instead, which also checks the suspect over TCP.
                 Timer::ChangeSuspectToDown {
                     member_id,
                     incarnation,

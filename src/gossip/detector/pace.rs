@@ -9,11 +9,12 @@ use tokio::time::Instant;
 /// datagrams.
 const SHORT: Duration = Duration::from_millis(20);
 
-/// The interval after the quick rounds are used up (memberlist's `GossipInterval`).
+/// The interval between gossip rounds after an update's first `QUICK_ROUNDS` rounds (memberlist's
+/// `GossipInterval`).
 const LONG: Duration = Duration::from_millis(200);
 
-/// Number of quick rounds after a new update. Each round goes to three members, which forward the
-/// update immediately, so four rounds reach all members of a small cluster.
+/// How many gossip rounds use the `SHORT` interval after a new update. Each round goes to three
+/// members, which forward the update immediately, so four rounds reach all of a small cluster.
 const QUICK_ROUNDS: u8 = 4;
 
 /// Decides when the next gossip round is due.

@@ -13,7 +13,7 @@ use crate::types::NodeId;
 /// probes reach each member often enough.
 const OTHERS_MIN: usize = 3;
 
-/// The ping that has not been answered yet, if any.
+/// Tracks this agent's ping to the next member by node id, until that member responds.
 #[derive(Debug, Default)]
 pub(super) struct RingProbe {
     awaited: Option<Identity>,

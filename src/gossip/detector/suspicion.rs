@@ -38,7 +38,7 @@ pub(crate) enum Check {
 }
 
 impl Check {
-    /// Classifies the result of a push/pull with the suspect.
+    /// Classifies the result of a TCP check, which is a member list exchange with the suspect.
     pub(crate) fn of(suspect: &Identity, ended: &Result<Partner, GossipError>) -> Self {
         match ended {
             Ok(Partner::Other(node_id)) if *node_id == suspect.node_id => Self::Answered,
@@ -50,7 +50,8 @@ impl Check {
                 | ErrorKind::TimedOut
                 | ErrorKind::ConnectionReset
                 | ErrorKind::ConnectionAborted => Self::Unreachable,
-                // A local error, such as too many open files: the suspect gets the longest timeout.
+                // A local error, such as too many open files, says nothing about the suspect.
+                // `Silent` gives it the longest timeout.
                 _ => Self::Silent,
             },
             Err(error) if error.is_unanswered() => Self::Unreachable,
@@ -68,10 +69,10 @@ impl Check {
 /// A suspicion that this agent raised itself.
 #[derive(Debug)]
 pub(super) struct Suspicion {
-    /// The suspect, with the incarnation that is suspected.
+    /// The suspected member, with the SWIM incarnation number that it had when it became suspect.
     pub(super) member: foca::Member<Identity>,
     raised: Instant,
-    /// After this time, a failed check means that the suspect has failed.
+    /// From this time on, a failed TCP check causes the suspect to be declared down.
     deadline: Instant,
     is_refused: bool,
     last_check: Instant,
@@ -103,7 +104,8 @@ impl Suspicion {
         self.is_refused && now >= self.deadline
     }
 
-    /// Whether to start a check now. A check whose result never came is repeated.
+    /// Returns whether a TCP check of the suspect is due, and if so records it as started. A check
+    /// is also due if the result of the previous one never arrived.
     pub(super) fn take_check(&mut self, now: Instant, tuning: &Tuning) -> bool {
         let is_lost = now > self.last_check + tuning.confirmation.saturating_mul(3);
         let is_due = self.next_check.map_or(is_lost, |at| now >= at);
@@ -113,7 +115,7 @@ impl Suspicion {
         is_due
     }
 
-    /// Records a check that the suspect did not answer. Returns whether the suspect has failed.
+    /// Records a failed TCP check. Returns whether the suspect should now be declared down.
     pub(super) fn check_failed(&mut self, now: Instant, check: Check, tuning: &Tuning) -> bool {
         if check == Check::Gone {
             (self.is_refused, self.deadline, self.last_check) = (true, now + REFUSED_GRACE, now);

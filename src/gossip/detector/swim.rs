@@ -91,8 +91,8 @@ impl Swim {
         log(self.foca.announce(member, &mut self.output));
     }
 
-    /// Rejoins with a renewed identity, so that earlier leave intents about this agent no longer
-    /// apply.
+    /// Rejoins the cluster under a new identity, so that earlier broadcasts saying that this agent
+    /// has left no longer apply.
     pub(crate) fn rejoin(&mut self) {
         if let Some(identity) = self.foca.identity().renew() {
             self.output.rejoined = Some(identity);

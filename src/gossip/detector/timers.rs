@@ -1,4 +1,5 @@
-//! The timers of the failure detector, as plain data. The driver does the sleeping.
+//! The failure detector's timers, stored as deadlines. Nothing here sleeps: `gossip::driver` waits
+//! for the next deadline.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! Vivaldi (Dabek et al., 2004): each round-trip time moves this agent's position like a spring,
-//! until distances predict round trips. The parameters are Serf's, so that clients of Consul's API
-//! can compute with the result.
+//! Computes network coordinates with the Vivaldi algorithm (Dabek et al., 2004). Each measurement
+//! moves this agent's position, until distances between agents predict their round-trip times. The
+//! parameters match Consul's gossip library, Serf, so Consul API clients can use the coordinates.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -18,8 +18,8 @@ const ORIGIN: Position = Position {
 /// Maximum weight of one measurement when updating the position and the error estimate.
 const GAIN: f64 = 0.25;
 
-/// The weight of one measurement in the adjustment term, a moving average over about twenty
-/// measurements.
+/// The weight of one measurement in `Position::adjustment`, which corrects predicted round-trip
+/// times by a moving average of the error over about twenty measurements.
 const ADJUSTMENT_GAIN: f64 = 0.1;
 
 /// Scales the pull towards the origin, which keeps the cluster's coordinates from drifting. The

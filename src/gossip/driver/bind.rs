@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crate::gossip::error::GossipError;
 use crate::host::{Datagrams, Host, Listener};
 
-/// Maximum number of attempts to bind port 0. The port assigned for TCP may be in use for UDP.
+/// Maximum number of attempts to find a free port when port 0 is requested. The port that the
+/// operating system picks for TCP may already be in use for UDP.
 const BIND_ATTEMPTS: u8 = 16;
 
 /// A TCP listener and a UDP socket bound to the same address.

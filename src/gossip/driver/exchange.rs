@@ -19,8 +19,9 @@ use crate::gossip::wire::{
 use crate::host::Stream;
 use crate::types::NodeId;
 
-/// Runs a push/pull with an address from a join source or an operator. Unlike in [`exchange`], the
-/// received member list is never deferred.
+/// Joins the agent at `addr` by exchanging member lists with it. Unlike [`exchange`], this never
+/// postpones merging the received list, because `addr` comes from an operator or from a join source
+/// such as `retry_join`.
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
@@ -28,7 +29,8 @@ pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, G
     })
 }
 
-/// Runs a push/pull with the agent at `addr`. If `wanted` is set, the agent must have that node id.
+/// Exchanges member lists with the agent at `addr` (a push/pull). If `wanted` is set, that agent
+/// must have this node id.
 pub(crate) async fn exchange(
     driver: &Driver,
     addr: SocketAddr,
@@ -100,8 +102,8 @@ pub(super) async fn write(
     message: &Message,
 ) -> Result<(), StreamError> {
     let cluster = match message.list() {
-        // Use the cluster id in the list, because the header must match it even if this agent has
-        // joined a cluster since the list was built.
+        // The header's cluster id must match the one in the member list. Take it from the list,
+        // because this agent may have joined a cluster since the list was built.
         Some(list) => list.from.says.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };

@@ -99,7 +99,8 @@ async fn ask(
     Err(format!("{error}{}", cause.unwrap_or_default()))
 }
 
-/// Carries out a request on this agent. A change is on disk before it is used or acknowledged.
+/// Reads or changes this agent's own keyring, as requested. A change is written to disk before it
+/// takes effect or is acknowledged.
 pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> KeyringResponse {
     let storage = driver.host.store().map_or(Storage::Nowhere, Storage::Store);
     let driver = Arc::clone(driver);

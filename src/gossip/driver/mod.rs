@@ -132,7 +132,8 @@ impl Driver {
     }
 }
 
-/// Logs each member that was removed from the list. The agent logs all other changes.
+/// Logs each member that was removed from the list. Other membership changes are logged by the
+/// `agent` module.
 fn log_forgotten(before: &[Member], after: &[Member]) {
     let has_it = |member: &Member| {
         let found = after.binary_search_by_key(&by_name(member), by_name);

@@ -23,7 +23,8 @@ use crate::types::Announcement;
 /// How long the remote peer may take to send its header.
 const HEADER_DEADLINE: Duration = Duration::from_secs(2);
 
-/// How long the rest of the exchange may take (memberlist's `TCPTimeout`).
+/// Timeout for reading a request and responding, once its header has arrived (memberlist's
+/// `TCPTimeout`).
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The limits for draining a connection after a key mismatch. Closing a connection with unread

@@ -13,8 +13,8 @@ use tokio::task::AbortHandle;
 /// Maximum number of connections served concurrently.
 const SERVED_MAX: usize = 64;
 
-/// How many connections may be waiting to send their header: four times the number served at once,
-/// which still takes few file descriptors.
+/// Maximum number of accepted connections that have not sent their header yet. This is four times
+/// the number served concurrently, and still uses few file descriptors.
 const SILENT_MAX: usize = 256;
 
 /// The limit on all accepted connections.

@@ -40,7 +40,8 @@ use super::wire::{
 };
 use crate::types::{Announcement, ClusterId, Member};
 
-/// How long a leaving agent gossips its intent in a cluster of two: four quick gossip rounds.
+/// How long an agent in a cluster of two gossips that it is leaving before it declares itself down.
+/// This allows for four gossip rounds of 20 ms.
 const LEAVE_WAIT: Duration = Duration::from_millis(80);
 
 /// The extra time, one gossip round, that a leaving agent waits for each doubling of the cluster
@@ -50,13 +51,13 @@ const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 /// What the driver has to do between `begin_leave` and `finish_leave`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeavePlan {
-    /// A member to notify over TCP, in case all datagrams are lost.
+    /// A member to tell over TCP that this agent is leaving, in case all datagrams are lost.
     pub(crate) witness: Option<SocketAddr>,
     /// How long to let the leave intent spread; zero if there are no other live members.
     pub(crate) wait: Duration,
 }
 
-/// What the driver has to do after a step.
+/// The I/O that a state machine step asks `Driver` to perform, such as sending datagrams.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
     pub(crate) datagrams: Vec<(SocketAddr, Vec<u8>)>,
@@ -266,8 +267,8 @@ impl Machine {
         });
     }
 
-    /// Stops deferring member lists and merges those deferred so far, unless this agent has already
-    /// found a cluster through its join sources.
+    /// Ends the startup phase in which member lists from other agents are set aside. The lists set
+    /// aside so far are merged only if this agent's own joins have not found a cluster.
     pub(crate) fn open(&mut self, now: Instant) {
         self.push_pull(now, |mut it| it.merge_deferred());
     }

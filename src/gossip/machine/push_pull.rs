@@ -14,7 +14,7 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::Table;
 use crate::gossip::wire::{MemberList, Message};
 
-/// The agent that responded, or why no member list was merged.
+/// The result of a member list exchange: the agent that responded, or why no list was merged.
 pub(crate) type Outcome = Result<Partner, GossipError>;
 
 /// The parts of the machine that a push/pull may change, borrowed for one step.
@@ -43,8 +43,8 @@ impl PushPull<'_> {
             .admission
             .defer(list, theirs)
             .ok_or(Message::Deferred)?;
-        // Once this agent has found a cluster, do not record other clusters that connect to it. It
-        // would otherwise know of two clusters and join neither.
+        // Remember the caller's cluster as one to join, unless this agent has already found a
+        // different one. An agent that knows of two clusters joins neither.
         if list.cluster().is_none() || list.cluster() == cluster {
             self.admission.meet(self.now, list, &theirs.from);
         }
@@ -74,8 +74,8 @@ impl PushPull<'_> {
         }
     }
 
-    /// Handles the response to a push/pull that is not a join. The member list may be deferred
-    /// while this agent waits for its join sources.
+    /// Handles the response to a member list exchange that is not a join. If this agent is still
+    /// trying its join sources (such as `retry_join`), the list may be set aside to merge later.
     pub(crate) fn handle_or_defer(self, addr: SocketAddr, answer: Message) -> Outcome {
         let Message::List(list) = answer else {
             return self.handle_response(addr, answer);
@@ -90,8 +90,8 @@ impl PushPull<'_> {
     pub(super) fn merge_deferred(&mut self) {
         for list in self.admission.open(&self.table.list) {
             self.admission.meet(self.now, &self.table.list, &list.from);
-            // `merge` reports any conflict, and the sender is no longer connected to receive the
-            // error.
+            // Ignore the error: `merge` has already reported the conflict, and the list's sender is
+            // no longer connected.
             drop(self.merge(list));
         }
     }

@@ -36,13 +36,13 @@ enum LogKey {
     TcpOnly(NodeId),
 }
 
-/// What gossip reports to the agent and to the log.
+/// Gossip diagnostics: counters, recent conflicts, key usage and log rate limits.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     pub(crate) counters: Counters,
     pub(super) key_uses: KeyUses,
     pub(super) conflicts: ConflictLog,
-    /// The recent conflicts, if the driver has to publish them.
+    /// An updated list of recent conflicts that `Driver` has yet to publish to subscribers.
     pub(super) unpublished: Option<Arc<[SeenConflict]>>,
     tcp_only: VecDeque<(NodeId, Instant)>,
     log: LogLimiter<LogKey>,
@@ -78,9 +78,9 @@ impl Report {
         self.conflict(now, conflict.clone());
     }
 
-    /// Reports a datagram from another cluster, and schedules a push/pull to learn the sender's
-    /// name. An agent without a cluster id skips the push/pull, because it would then know of two
-    /// clusters and join neither.
+    /// Reports a datagram from another cluster, and schedules a member list exchange to learn the
+    /// sender's name. The exchange is skipped if this agent has no cluster id yet: it would learn
+    /// of a second cluster, and an agent that knows of two clusters joins neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());
         let is_blank = ours.cluster.is_none();
@@ -152,7 +152,8 @@ impl Report {
         self.counters.opened_by_accepted_key += 1;
     }
 
-    /// Counts a suspect that answered over TCP, and warns if that happens often.
+    /// Counts a member that missed a UDP probe but answered over TCP. Warns if that happens often,
+    /// because UDP may be blocked.
     pub(super) fn answered_tcp_only(&mut self, now: Instant, list: &List, node_id: NodeId) {
         let recent = &mut self.tcp_only;
         recent.retain(|(_, at)| now.saturating_duration_since(*at) <= Duration::from_mins(1));

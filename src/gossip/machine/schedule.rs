@@ -19,7 +19,8 @@ use crate::types::MemberStatus;
 /// cluster recovers within 10 s after a partition ends.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
-/// After `RECENT_FAILURE`, a failed member may be contacted once in this many ticks.
+/// A member that has been down for longer than `RECENT_FAILURE` gets at most one reconnect attempt
+/// in this many one-second ticks.
 const SLOW_TICKS: u64 = 10;
 
 /// The largest cluster size that uses the configured push/pull interval. Each doubling beyond it
@@ -44,7 +45,8 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// The first push/pull has a random delay, so that agents started together do not stay in step.
+    /// Creates the schedule. The first periodic member list exchange has a random delay, so that
+    /// agents started together do not all run theirs at the same time.
     pub(super) fn new(now: Instant, push_pull: Duration, mut rng: StdRng) -> Self {
         Self {
             next_tick: now + TICK,
@@ -80,8 +82,8 @@ impl Schedule {
             .choose(&mut self.rng)
     }
 
-    /// Returns a push/pull with a random live member, if one is due. The interval grows with
-    /// `size`.
+    /// Requests a member list exchange with a random live member, if one is due. The interval grows
+    /// with `size`, the number of members.
     pub(super) fn push_pull(&mut self, now: Instant, list: &List, size: usize) -> Option<Call> {
         if now < self.next_push_pull {
             return None;
@@ -92,8 +94,8 @@ impl Schedule {
         self.random_alive(list).map(Call::Exchange)
     }
 
-    /// Returns push/pulls with the agents in `wanted`, skipping addresses that were contacted
-    /// recently.
+    /// Requests member list exchanges with the unknown or conflicting agents in `wanted`, skipping
+    /// addresses that were contacted recently.
     pub(super) fn follow_up(&mut self, now: Instant, wanted: &FollowUps) -> Vec<Call> {
         let recent = &mut self.followed_up;
         recent.retain(|(_, at)| now.saturating_duration_since(*at) < FOLLOW_UP_INTERVAL);

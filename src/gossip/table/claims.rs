@@ -18,9 +18,9 @@ use crate::gossip::call::Call;
 use crate::gossip::wire::Record;
 use crate::types::{Announcement, ClusterId, NodeId};
 
-/// How long a held announcement can be admitted unless it is received again. Longer than it takes
-/// to detect a hung member (`Tuning::hung`), but short enough that a duplicate process that has
-/// stopped is not admitted later.
+/// How long an announcement from a member's new address stays valid after it was last received.
+/// This leaves time to detect that the process at the old address is hung (`Tuning::hung`). It is
+/// short enough that a duplicate process that has stopped is not admitted later.
 const CLAIM_TTL: Duration = Duration::from_secs(10);
 
 /// How long to wait for the probe of a member's previous address. Three times the probe's own
@@ -31,7 +31,7 @@ const HOME_TIMEOUT: Duration = Duration::from_secs(3);
 /// previous address. Also holds the previous addresses that have not been probed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Claims {
-    /// The newest held announcement for each node id, and when it arrived.
+    /// For each member, the newest announcement from its new address, and when it arrived.
     waiting: BTreeMap<NodeId, (Record, Instant)>,
     homes: BTreeMap<NodeId, Home>,
 }
@@ -52,8 +52,8 @@ impl Claims {
         self.homes.remove(&node_id);
     }
 
-    /// Whether an announcement must wait for a probe of the address that the member had before this
-    /// agent restarted. Starts the probe if necessary.
+    /// Whether to hold an announcement back because the member had a different address before this
+    /// agent restarted. That old address is probed first; this queues the probe if necessary.
     pub(super) fn waits_for_home(
         &mut self,
         now: Instant,
@@ -70,7 +70,8 @@ impl Claims {
         now.saturating_duration_since(*home.called.get_or_insert(now)) < HOME_TIMEOUT
     }
 
-    /// Holds an announcement, unless a newer announcement for the same node id is already held.
+    /// Stores an announcement from a member's new address until the member is gone from its old
+    /// one. Does nothing if a newer announcement for that node id is already stored.
     pub(crate) fn hold(&mut self, now: Instant, claim: Record) {
         let waiting = self.waiting.get(&claim.says.node_id);
         if waiting.is_none_or(|(known, _)| !known.says.is_newer(&claim.says)) {
@@ -84,8 +85,9 @@ impl Claims {
         (now.saturating_duration_since(arrived) <= CLAIM_TTL).then_some(claim)
     }
 
-    /// The cluster ids in the held announcements. Expired ones count too: they still show that a
-    /// cluster exists, and forgetting that could let this agent bootstrap a second one.
+    /// The cluster ids in the announcements that are waiting to be admitted. Expired announcements
+    /// count too: they still show that a cluster exists, and forgetting that could let this agent
+    /// bootstrap a second one.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = ClusterId> {
         self.waiting.values().filter_map(|(it, _)| it.says.cluster)
     }

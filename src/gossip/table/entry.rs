@@ -83,15 +83,16 @@ impl Entry {
         self.state == foca::State::Down
     }
 
-    /// Whether another process announces this live member's node id from another address. Another
-    /// process at the same address is just a restart.
+    /// Whether this member is live and `says` comes from another process that uses its node id at a
+    /// different address. A new process at the same address is just a restart.
     pub(crate) fn is_claimed_by(&self, says: &Announcement) -> bool {
         !self.is_down()
             && says.generation != self.says.generation
             && says.gossip_addr != self.says.gossip_addr
     }
 
-    /// Whether the member was pruned and has not returned.
+    /// Whether the member is down and marked for removal from all member lists, as by
+    /// `force-leave -prune`.
     pub(crate) fn is_pruned(&self) -> bool {
         self.is_down() && self.current_intent() == Some(IntentKind::Prune)
     }
@@ -154,8 +155,8 @@ impl Entry {
         self.down_before = Duration::from_secs(u64::from(down_for_s));
     }
 
-    /// The kind of the leave intent, unless the member has restarted or rejoined since it was
-    /// issued.
+    /// Why the member is leaving or has left. Returns `None` if no leave was announced, or if the
+    /// member has restarted or rejoined since.
     fn current_intent(&self) -> Option<IntentKind> {
         let intent = self.intent.filter(|intent| intent.life >= self.life());
         intent.map(|intent| intent.kind)

@@ -58,7 +58,8 @@ impl List {
             .filter(|entry| entry.says.node_id != self.own.node_id && !entry.is_down())
     }
 
-    /// The entries that users see: all except pruned members and replaced clients.
+    /// The entries that users see. Omits members marked for removal (pruned), and down clients
+    /// whose name a newer member has taken.
     pub(crate) fn visible(&self) -> impl Iterator<Item = &Entry> {
         self.iter()
             .filter(|entry| !entry.is_pruned() && !self.is_replaced(entry))
@@ -75,8 +76,8 @@ impl List {
         members
     }
 
-    /// Whether `identity` matches a known member's generation and address. The rejoin count
-    /// (`renewal`) is ignored.
+    /// Whether `identity` refers to a known member's current process: node id, `generation` and
+    /// address must match. The rejoin count (`renewal`) is ignored.
     pub(crate) fn contains(&self, identity: &Identity) -> bool {
         self.get(identity.node_id).is_some_and(|entry| {
             entry.says.generation == identity.life.generation

@@ -49,13 +49,13 @@ pub(crate) struct Pending {
     pub(crate) calls: Vec<Call>,
     /// The address of an agent that sent a datagram but is not in the member list.
     pub(crate) unknown_sender: Option<SocketAddr>,
-    /// An operator forced this agent to leave; it has to announce that it is alive.
+    /// Whether this agent must announce that it is alive, because an operator marked it as left.
     pub(crate) refute: bool,
 }
 
-/// The member table, shared with the codec because foca takes ownership of the codec. Only one
-/// thread runs the state machine at a time, so the lock is never contended. The lock must not be
-/// held while calling foca.
+/// The member table, shared between the state machine and the message codec that foca owns. Only
+/// one thread runs the state machine at a time, so the lock is never contended. Do not hold the
+/// lock while calling foca, because the codec takes it too.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedTable(Arc<Mutex<Table>>);
 
@@ -180,7 +180,8 @@ impl Table {
         let (says, own) = (&record.says, self.list.own());
         let is_up = record.state != State::Down;
         if says.node_id == own.node_id {
-            // An earlier process with this node id may still be running at its old address.
+            // An earlier run of this agent may still be alive at its old address, so schedule a
+            // member list exchange with that address to find out.
             if says.generation < own.generation && says.gossip_addr != own.gossip_addr && is_up {
                 self.follow_ups.conflicting = Some(says.gossip_addr);
             }
@@ -206,10 +207,11 @@ impl Table {
 
     /// Adds a new member, or replaces the entry of a member that has restarted.
     fn add_process(&mut self, record: Record) {
-        // A live member's name is admitted with a new node id only at the same address, which means
-        // that its data directory was wiped. Mark the old member down now, because waiting for the
-        // failure detector would keep the new member out for seconds. A member that is down is
-        // admitted whatever its name, so its record says nothing about the name's current holder.
+        // If a live member already has this name under another node id, the new one was admitted
+        // only because it has the same address: the agent restarted with a wiped data directory.
+        // Mark the old member down now, as waiting for the failure detector would keep the new one
+        // out for seconds. Skip this if `record` is of a down member: those are admitted without a
+        // name check, so they prove nothing about who has the name now.
         if record.state != State::Down {
             let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
             let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
@@ -219,7 +221,8 @@ impl Table {
         }
         let identity = record.identity();
         let mut entry = Entry::new(record.says, record.renewal);
-        // Keep the stored leave intent: it may refer to the new process and have arrived early.
+        // Keep any stored notice that this member is leaving. It may be about the new process, and
+        // have arrived before that process's announcement.
         entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
         entry.observe(record.renewal, 0, record.state, self.now);
         self.list.insert(entry);
@@ -251,8 +254,8 @@ impl Table {
         self.list
             .update(node_id, |it| it.observe(renewal, incarnation, state, now));
         match (was_down, state == State::Down, self.list.get(node_id)) {
-            // A member returns without a new announcement, so its name is checked here: another
-            // member may have taken it in the meantime.
+            // A down member is alive again. It sends no new announcement, so check here whether
+            // another member has taken its name in the meantime.
             (true, false, Some(entry)) => {
                 let conflict = rules::admit_name(&self.list, &entry.says).err();
                 self.pending.conflicts.extend(conflict.map(|it| *it));
@@ -331,8 +334,8 @@ impl Table {
         self.pending.spread.push(member.node_id);
     }
 
-    /// Marks the members of this name as left or pruned if they are down. Returns whether the name
-    /// is known.
+    /// Marks every down member with this name as left or, with `prune`, for removal from all member
+    /// lists. Returns whether any member has the name, even a live one.
     pub(crate) fn force_leave(&mut self, name: &str, prune: bool) -> bool {
         let is_named =
             |it: &Entry| !it.is_pruned() && it.says.name.as_str().eq_ignore_ascii_case(name);

@@ -13,14 +13,15 @@ use crate::types::{Announcement, ClusterId, MemberStatus};
 
 type Verdict = Result<(), Box<Conflict>>;
 
-/// Whether a member in this state may enter the list, or change its announcement.
+/// Checks whether a new or changed announcement may be stored in the member list. `state` is the
+/// member's state in the failure detector.
 pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Verdict {
     if list.own().datacenter != says.datacenter {
         return refuse(list, ConflictKind::Datacenter, list.own(), says);
     }
     admit_cluster(list, says)?;
-    // Refuse a live member's node id if it comes with another name, or from a process at another
-    // address.
+    // If a live member has this node id, refuse an announcement with a different name. Also refuse
+    // one from another process at a different address.
     if let Some(known) = list.get(says.node_id).filter(|known| !known.is_down())
         && (!known.says.name.is_same(&says.name) || known.is_claimed_by(says))
     {
@@ -32,8 +33,9 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
     admit_name(list, says)
 }
 
-/// Checks the remote agent of a push/pull. Its announcement comes directly from a running process,
-/// so it cannot be stale gossip: an older generation means that two processes share the node id.
+/// Checks whether the peer in a member list exchange may be admitted. Its announcement comes
+/// straight from a running process, so it cannot be stale gossip. If that process is older than the
+/// known one (lower `generation`), two processes share the node id.
 pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     if let Some(Entry { says: known, .. }) = list.get(says.node_id) {
         let is_older = says.generation < known.generation;
@@ -46,8 +48,9 @@ pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     admit(list, says, foca::State::Alive)
 }
 
-/// Refuses a peer that has no cluster id if its list contains members of another cluster, or of two
-/// clusters. Such a peer would leak new agents from each cluster into the other.
+/// Checks the member list of a peer that has no cluster id. The peer is refused if it lists members
+/// of a cluster other than this agent's, or members of two different clusters. Such a peer would
+/// leak new agents from each cluster into the other.
 pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record]) -> Verdict {
     if partner.cluster.is_some() {
         return Ok(());
@@ -82,7 +85,7 @@ pub(super) fn admit_own(list: &List, says: &Announcement) -> Verdict {
     Ok(())
 }
 
-/// Checks that all members with a cluster id belong to the same cluster.
+/// Refuses an announcement whose cluster id differs from that of the members already in the list.
 fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     let ours = list.cluster();
     if says.cluster.is_none() || ours.is_none() || says.cluster == ours {
@@ -91,7 +94,8 @@ fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     if list.own().cluster.is_some() {
         return refuse(list, ConflictKind::Cluster, list.own(), says);
     }
-    // If this member is the only one with a cluster, it may change to another cluster.
+    // This agent has no cluster id, so `ours` comes from the listed members. Allow the announcing
+    // member to switch clusters if no other member remains in `ours`.
     let mut others = list.iter().filter(|it| it.says.node_id != says.node_id);
     let other = others.find(|it| it.says.cluster == ours && it.status() != MemberStatus::Left);
     other.map_or(Ok(()), |other| {
@@ -99,8 +103,8 @@ fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     })
 }
 
-/// A name belongs to the live member that had it first. A new agent at that member's own address
-/// may take it, because the old process cannot be listening there any more.
+/// Refuses an announcement whose node name another live member already has. A new agent at that
+/// member's own address may take the name, because the old process cannot still be listening there.
 pub(super) fn admit_name(list: &List, says: &Announcement) -> Verdict {
     let holder = list.same_name(says).find(|entry| {
         let is_own = entry.says.node_id == list.own().node_id;

@@ -65,7 +65,8 @@ impl Encryption {
         self.keys().filter(|_| self.verify_outgoing).map(Keys::own)
     }
 
-    /// The keys for an incoming message; `None` if it is unencrypted and that is allowed.
+    /// The keys with which to decrypt an incoming message. Returns `None` if this agent has no
+    /// keys. Also returns `None` for a plaintext message when `verify_incoming` is off.
     pub(crate) fn keys_for(&self, is_encrypted: bool) -> Option<&Keys> {
         self.keys().filter(|_| is_encrypted || self.verify_incoming)
     }
@@ -131,7 +132,7 @@ impl Encryption {
     }
 }
 
-/// Whether the datagram's header has a non-zero cluster tag.
+/// Whether the datagram's header says that its sender belongs to a cluster (a non-zero tag).
 pub(crate) fn has_cluster_tag(datagram: &[u8]) -> bool {
     let said = datagram
         .split_at_checked(HEADER_BYTES)

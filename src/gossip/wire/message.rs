@@ -26,8 +26,8 @@ const KIND_DEFERRED: u8 = 7;
 const KIND_KEYRING: u8 = 8;
 const KIND_KEYS: u8 = 9;
 
-/// The process generation and keyring revision of a member. A change request includes the version
-/// that it applies to, so that a captured request cannot be replayed.
+/// Identifies one state of a member's keyring, as (run of the agent process, keyring revision). A
+/// change request names the version that it applies to, so a captured request cannot be replayed.
 pub(crate) type KeyringVersion = (u64, u64);
 
 /// A change to the keyring, or `None` to read it.
@@ -62,7 +62,8 @@ impl MemberList {
 pub(crate) enum Message {
     /// A push/pull request or response.
     List(Box<MemberList>),
-    /// A push/pull request for one member. Another agent at its address must not merge the list.
+    /// A request to exchange member lists, addressed to one node id. A receiver with a different
+    /// node id must not merge the list.
     ListFor(NodeId, Box<MemberList>),
     /// Response: the request was addressed to another node id.
     WrongNode,
@@ -72,9 +73,11 @@ pub(crate) enum Message {
     Refused(Box<Conflict>),
     /// Response: the agent is leaving and admits no more members.
     Leaving,
-    /// Response: the agent defers the member list until it has tried its own join sources.
+    /// Response: the agent has set the received member list aside until it has tried the addresses
+    /// that it was itself configured to join.
     Deferred,
-    /// A keyring operation for this member. Since version 0.2.
+    /// A request to read or change the keyring of the member with this node id. Added in Quorate
+    /// 0.2.
     Keyring(NodeId, KeyringRequest),
     /// The response to `Keyring`.
     Keys(KeyringResponse),

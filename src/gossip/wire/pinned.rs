@@ -1,4 +1,4 @@
-//! The bytes on the wire. If a test here fails, clusters of mixed versions break.
+//! Tests that pin the exact wire format. If one fails, clusters of mixed versions would break.
 
 use foca::{Codec as _, PostcardCodec, State};
 

@@ -24,7 +24,7 @@ impl Position {
         postcard::to_stdvec(&(KIND, self)).unwrap_or_default()
     }
 
-    /// Parses an item; `None` if it is of another kind or not valid.
+    /// Parses an item piggybacked on a datagram. Returns `None` unless it is a valid position.
     pub(crate) fn parse(item: &[u8]) -> Option<Self> {
         let position = postcard::from_bytes(item.strip_prefix(&[KIND])?).ok();
         position.filter(Self::is_valid)

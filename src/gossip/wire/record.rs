@@ -13,8 +13,8 @@ use crate::types::{Announcement, NodeId};
 /// of at most 220 bytes.
 const RECORD_BYTES_MAX: usize = 1_100;
 
-/// Maximum length of a version string in bytes, several times that of a Cargo version with a
-/// suffix.
+/// Maximum length in bytes of the program version in an announcement. This is several times the
+/// length of a version such as `0.2.0-rc.1`.
 const BUILD_BYTES_MAX: usize = 64;
 
 /// Why a member leaves.
@@ -34,7 +34,7 @@ pub(crate) enum IntentKind {
 pub(crate) struct Intent {
     /// The member that the intent is about.
     pub(crate) node_id: NodeId,
-    /// The period of membership that the intent applies to.
+    /// The member's process run and rejoin count. The intent does not apply to later ones.
     pub(crate) life: Life,
     /// Why the member leaves.
     pub(crate) kind: IntentKind,

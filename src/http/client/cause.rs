@@ -32,7 +32,7 @@ pub enum ClientError {
         /// What is wrong with the address, and what to write instead.
         why: &'static str,
     },
-    /// A key that cannot be part of a URL.
+    /// A KV key cannot be expressed as a URL path.
     #[error("key {path:?} cannot be sent: in a URL, it would mean another path")]
     Path {
         /// The path below the endpoint.

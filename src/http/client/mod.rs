@@ -70,7 +70,7 @@ pub struct Access {
     pub tls: tls::Caller,
     /// The token for each request.
     pub token: Option<Token>,
-    /// `user:password`, for a proxy in front of the agent.
+    /// HTTP basic auth credentials (`user:password`), for a proxy in front of the agent.
     pub login: Option<Token>,
 }
 
@@ -99,7 +99,7 @@ impl Got {
         self.index
     }
 
-    /// Like [`Self::json`], with null for an empty body.
+    /// Like [`Self::json`], but returns JSON null if the body is empty.
     ///
     /// # Errors
     /// [`ClientError::Shape`] if the body is not the expected JSON.
@@ -237,8 +237,8 @@ impl Client {
         }
     }
 
-    /// Like [`Client::get`], but returns an empty response with its index for status 404, so that
-    /// the caller can wait for a change.
+    /// Like [`Client::get`], but an empty 404 response is not an error. The caller can use its
+    /// `X-Consul-Index` in a blocking query, to wait for a change.
     ///
     /// # Errors
     /// See [`ClientError`]. Every status except 200 and 404 is an error.

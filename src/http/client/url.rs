@@ -1,4 +1,4 @@
-//! Converts addresses of agents and keys to URLs.
+//! Builds request URLs from agent addresses and KV keys.
 
 use std::net::IpAddr;
 use std::path::PathBuf;

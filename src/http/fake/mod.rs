@@ -34,7 +34,7 @@ pub(crate) struct FakeNode {
     pub(crate) members: Mutex<Vec<Member>>,
     /// If set, every request that can fail returns this error.
     pub(crate) failure: Mutex<Option<NodeError>>,
-    /// The leader. Without one, there is no raft configuration either.
+    /// The leader's address. With `None`, this fake also reports no raft configuration.
     pub(crate) leader: Mutex<Option<SocketAddr>>,
     /// The reads that were requested.
     pub(crate) reads: Mutex<Vec<Read>>,
@@ -303,7 +303,7 @@ impl Node for FakeNode {
             if let Some(min) = read.min_index {
                 self.waits.notify_one();
                 let changed = state.wait_for(|(index, _)| *index > min);
-                // After a timeout, the response is the current state.
+                // Ignore a timeout: the blocking read then returns the unchanged state.
                 drop(tokio::time::timeout(read.wait, changed).await.map(drop));
             }
             let (index, state) = self.state.borrow().clone();

@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::{Expression, FilterError, Match, Test};
 use crate::types::parse_switch;
 
-/// Fields that the JSON of a service omits when they are empty.
+/// Fields that a service's JSON omits when they are empty. A filter that selects such an omitted
+/// field sees null instead of failing.
 const OMITTED: [&str; 9] = [
     "DestinationServiceName",
     "Native",
@@ -44,7 +45,8 @@ impl Match {
         let Some(name) = self.selector.get(depth) else {
             return Ok(self.holds(value)? != self.is_negated);
         };
-        // A missing map key satisfies `is empty` and fails every other test, before negation.
+        // The result if the selector names a missing map key: `is empty` is true and every other
+        // test is false. A negated operator inverts that.
         let missing = Ok(matches!(self.test, Test::IsEmpty) != self.is_negated);
         match (value, value.get(name)) {
             (_, Some(inner)) => self.takes(inner, depth + 1),

@@ -30,8 +30,8 @@ const PATTERNS_MAX: usize = 16;
 /// millisecond.
 const PATTERNS_BYTES: usize = 32 * 1024;
 
-/// Maximum number of groups in a regular expression, including the whole match. The memory for a
-/// match is proportional to groups times states.
+/// Maximum number of capture groups in a regular expression, counting the whole match as one.
+/// Matching needs memory proportional to the number of groups times the number of automaton states.
 const GROUPS_MAX: usize = 32;
 
 /// Why an expression is invalid, or does not fit the objects that it is applied to.

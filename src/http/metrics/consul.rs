@@ -4,7 +4,7 @@ use super::Gauge;
 use crate::http::node::{Node, Own};
 use crate::types::{CONSUL_VERSION, MemberStatus};
 
-/// Gauges taken from the `quorate info` statistics, as (gauge name, group, key).
+/// Gauges taken from the output of `quorate info`, as (gauge name, section, key in that section).
 const FROM_INFO: &[(&str, &str, &str)] = &[
     (
         "autopilot.failure_tolerance",

@@ -12,7 +12,7 @@ use crate::telemetry::series::{self, Series, Values};
 use crate::types::Reason;
 use crate::why::Report;
 
-/// The groups of `quorate info` whose numeric values are exported as gauges.
+/// The sections of the `quorate info` output whose numeric values are exported as gauges.
 const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
 
 /// The current values of all metrics that the settings allow.
@@ -89,8 +89,9 @@ impl Gauge {
     }
 }
 
-/// Builds the `quorate.*` gauges. Every [`Reason`] code gets a series, 1 for the current code and 0
-/// for the others, so that alerts can refer to codes that have never occurred.
+/// Builds the `quorate.*` gauges. The `why` gauge has one series per readiness [`Reason`], which
+/// explains why the agent is or is not ready. The current reason is 1 and all others are 0, so that
+/// alerts can refer to reasons that have never occurred.
 fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
     let mut all: Vec<Gauge> = Reason::ALL
