@@ -11,15 +11,15 @@ use crate::why::{Details, Founding, Gap, Listing, Refused, Report, ServerWord, S
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct WhyJson {
-    /// The reason code.
+    /// The reason code: a short identifier for why the agent is or is not ready.
     pub code: String,
-    /// The reason on one line, with names and numbers.
+    /// One line that explains why the agent is or is not ready, with specific names and counts.
     pub line: String,
     /// The meaning of the code, in one sentence.
     pub meaning: String,
     /// What the operator can do.
     pub advice: String,
-    /// The names, addresses or sources that are missing or cause the problem.
+    /// The names, addresses or join sources that are missing or cause the problem.
     pub missing: Vec<String>,
     /// When the reason code last changed (RFC 3339, UTC).
     pub since: String,
@@ -51,7 +51,8 @@ pub(crate) struct DetailedWhyJson {
     pub(crate) ready: bool,
     formed: bool,
     sources: Vec<DetailedSourceJson>,
-    /// The bootstrap that the agent waits for; null on a client, and once there is a cluster.
+    /// The progress of the cluster bootstrap that this server is waiting for. Null on a client
+    /// agent. Also null once the cluster exists.
     #[serde(default)]
     founding: Option<FoundingJson>,
 }
@@ -73,13 +74,13 @@ struct DetailedSourceJson {
 pub struct FoundingJson {
     /// The number of servers that the bootstrap needs; null if `bootstrap_expect` is not set.
     pub expect: Option<u32>,
-    /// Names of the servers that are ready, including this one.
+    /// Names of the servers that are ready to bootstrap, including this one.
     pub here: Vec<String>,
     /// Servers, addresses and join sources that must respond before the bootstrap can continue.
     pub silent: Vec<String>,
-    /// The server that proposes the cluster, or will do so; null if there is none.
+    /// The server that leads the bootstrap attempt, or will lead it; null if there is none.
     pub proposer: Option<String>,
-    /// The id of the proposed cluster; null if there is none yet.
+    /// The id that the cluster gets if the bootstrap succeeds; null if none is proposed yet.
     pub cluster: Option<String>,
 }
 
@@ -91,7 +92,8 @@ pub struct SourceJson {
     pub source: String,
     /// `resolving`, `joining`, `waiting`, `resting` or `ended`.
     pub doing: String,
-    /// The number of attempts in the current round; 0 while the source is idle (`resting`).
+    /// The number of join attempts in the current search for peers; 0 while the join source is idle
+    /// (`resting`).
     pub attempt: u32,
     /// For how many seconds the current attempt has lasted; null if there is none.
     pub busy_seconds: Option<f64>,
@@ -101,9 +103,9 @@ pub struct SourceJson {
     pub error: String,
     /// Addresses that responded and refused the join.
     pub refused: Vec<RefusedJson>,
-    /// Seconds since its last failed attempt; null if none failed.
+    /// Seconds since the join source's last failed attempt; null if none failed.
     pub failed_seconds_ago: Option<f64>,
-    /// Seconds until its next attempt; null if none is planned.
+    /// Seconds until the join source's next attempt; null if none is planned.
     pub next_attempt_seconds: Option<f64>,
 }
 
@@ -111,11 +113,11 @@ pub struct SourceJson {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundJson {
-    /// How many addresses the source listed, this agent's own among them.
+    /// How many addresses the join source listed, including this agent's own.
     pub count: usize,
     /// Whether the source was read completely.
     pub complete: bool,
-    /// Parts that could not be read, at most 8.
+    /// Up to 8 parts of the join source, such as cloud regions, whose lookup failed.
     pub gaps: Vec<GapJson>,
     /// The addresses, at most 50.
     pub addresses: Vec<String>,
@@ -158,11 +160,12 @@ pub struct ServerWhyJson {
     pub id: String,
     /// The address of its server port.
     pub address: String,
-    /// The reason code; empty if the server did not respond.
+    /// The code for why the server is or is not ready; empty if it did not respond.
     pub code: String,
-    /// The reason on one line, with names and numbers; empty if the server did not respond.
+    /// One line that explains why the server is or is not ready, with specific names and counts.
+    /// Empty if the server did not respond.
     pub line: String,
-    /// The names, addresses or sources that are missing or cause the problem.
+    /// The names, addresses or join sources that are missing or cause the problem.
     pub missing: Vec<String>,
     /// Why the server did not respond; empty if it did.
     pub error: String,

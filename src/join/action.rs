@@ -1,4 +1,4 @@
-//! The actions that the engine asks its driver to perform.
+//! The actions that the retry-join engine asks its driver (the caller that does the I/O) to take.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub type Actions = Vec<Action>;
 /// An action for the driver to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Resolve a source, within a deadline, and report
+    /// Look up a join source's addresses within a deadline, and report
     /// [`Resolved`](super::Event::Resolved). Earlier work for the same source may be dropped.
     Resolve {
         /// The source.
@@ -20,8 +20,8 @@ pub enum Action {
         /// Must be returned with the resulting event.
         token: Token,
     },
-    /// Try the addresses, each within a deadline, and report [`Joined`](super::Event::Joined) or
-    /// [`JoinFailed`](super::Event::JoinFailed).
+    /// Try to join the addresses, each within a deadline, and report
+    /// [`Joined`](super::Event::Joined) or [`JoinFailed`](super::Event::JoinFailed).
     Join {
         /// The source that listed the addresses.
         source: SourceId,
@@ -46,8 +46,8 @@ pub enum Action {
     GiveUp(Outcome),
 }
 
-/// Matches an event to the action that caused it. A token identifies either one attempt of a
-/// source, including the backoff after it, or one periodic refresh.
+/// Matches an event to the action that caused it. A token identifies either one attempt to join
+/// through a source, including the backoff after it, or one timer for the periodic refresh.
 ///
 /// The engine awaits at most one token per source and one for the refresh. It ignores events with
 /// any other token or of an unexpected kind, so the driver never needs to cancel anything.
@@ -55,17 +55,17 @@ pub enum Action {
 pub struct Token {
     /// The source; `None` for the periodic refresh.
     pub(super) source: Option<SourceId>,
-    /// A sequence number, counted separately for each source and for the refresh.
+    /// A sequence number. Each join source has its own sequence, and so does the refresh timer.
     pub(super) number: u64,
 }
 
 impl Token {
-    /// The source that the token belongs to; `None` for the periodic refresh.
+    /// The join source that the token belongs to; `None` for the periodic refresh.
     pub const fn source(self) -> Option<SourceId> {
         self.source
     }
 
-    /// The next token of the same source or refresh.
+    /// The token with the next sequence number, for the same join source or the refresh timer.
     #[must_use]
     pub(super) const fn next(self) -> Self {
         Self {
@@ -84,7 +84,7 @@ pub struct Window {
     pub to: Duration,
 }
 
-/// Something that an operator may want to know.
+/// A progress report from the retry-join engine, for the operator's information.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Notice {
     /// A source's lookup succeeded.
@@ -107,7 +107,7 @@ pub enum Notice {
     Failed {
         /// The source.
         source: SourceId,
-        /// The number of the attempt in this round, from 1.
+        /// The attempt's number, counted from 1 in each round of lookups.
         attempt: u32,
         /// The cause.
         reason: Reason,
@@ -130,10 +130,10 @@ pub enum Notice {
 /// What triggered a new round of lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
-    /// The periodic refresh of an idle engine. It queries the cheap sources, and one API source in
-    /// rotation.
+    /// The idle engine's periodic refresh is due. It queries the cheap join sources, such as DNS
+    /// names. Sources that call an API take turns, one per refresh.
     Refresh,
-    /// A source's content changed. Only that source is queried.
+    /// A join source's content, such as its file, changed. Only that source is queried.
     Changed(SourceId),
     /// No leader has been known for ten seconds.
     LeaderLost,
@@ -150,9 +150,9 @@ pub enum Waker {
 pub enum Outcome {
     /// The engine received a `Stop` event.
     Told,
-    /// The agent never joined, and every source is out of attempts or misconfigured.
+    /// The agent never joined, and every join source is out of attempts or misconfigured.
     Exhausted,
-    /// A `Once` source failed its first attempt.
+    /// A join source of `Kind::Once`, which must succeed on its first attempt, failed.
     OnceFailed {
         /// The source.
         source: SourceId,

@@ -12,17 +12,18 @@ use super::{Policy, Retry, Window};
 /// come up within a fraction of a second.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
-/// Maximum delay after a successful lookup while waiting for other servers to bootstrap with. A
-/// cluster should have a leader within 5 s of its last server being listed, and the bootstrap
-/// itself needs part of that time.
+/// Maximum delay before a server that is waiting to bootstrap repeats a successful lookup of its
+/// peers. A cluster should have a leader within 5 s of a join source listing its last server, and
+/// the bootstrap itself needs part of that time.
 const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// Maximum number of fast retries per source. They last about five minutes, longer than a cluster's
-/// machines take to start. After that, the normal backoff limits the API calls.
+/// Maximum number of fast retries (lookups repeated quickly while waiting to bootstrap) per join
+/// source. Together they last about five minutes, longer than a cluster's machines take to start.
+/// After that, the normal backoff limits the API calls.
 pub(super) const FAST_RETRIES_MAX: u32 = 200;
 
-/// The delay range for a fast retry, which follows a successful lookup while this server waits for
-/// others to bootstrap with.
+/// The delay range for a fast retry: a server that is waiting to bootstrap soon repeats a
+/// successful lookup, because more servers may have appeared.
 pub(super) fn fast_retry(policy: &Policy, attempt: u32) -> Window {
     let window = after_attempt(policy, attempt, Retry::Soon);
     Window {
@@ -47,9 +48,9 @@ pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Wind
     }
 }
 
-/// Like [`after_attempt`], for when `retry_max` applies. Once the cap reaches the interval there is
-/// no jitter, so that N attempts last N intervals. The earlier quick attempts have already spread
-/// the agents out.
+/// Like [`after_attempt`], for when `retry_max` limits the attempts. Once the backoff has grown to
+/// `policy.interval` there is no jitter, so that N attempts last N intervals. The jitter of the
+/// earlier attempts has already spread the agents out.
 pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let window = after_attempt(policy, attempt, retry);
     let is_grown = window.to.saturating_sub(window.from) >= policy.interval;
@@ -66,9 +67,9 @@ pub(super) fn quick_attempts(interval: Duration) -> u32 {
     u32::try_from(quick).unwrap_or(u32::MAX)
 }
 
-/// The range of the delay between refreshes. The minimum is the refresh interval, which limits API
-/// calls. Up to 40% jitter is added, so that agents started together drift apart within a few
-/// rounds.
+/// The range of the delay between refreshes, the periodic lookups of an agent that has joined. The
+/// minimum is the refresh interval, which limits API calls. Up to 40% jitter is added, so that
+/// agents started together drift apart within a few rounds.
 pub(super) fn refresh(policy: &Policy) -> Window {
     let fifth = policy.refresh.checked_div(5).unwrap_or_default();
     Window {
@@ -77,8 +78,9 @@ pub(super) fn refresh(policy: &Policy) -> Window {
     }
 }
 
-/// How many refreshes can be skipped for a lookup result whose TTL is `fresh_for`. Refreshes are at
-/// least [`Policy::refresh`] apart, so the engine can count them instead of reading a clock.
+/// How many periodic refreshes a join source can skip if its lookup result has the TTL `fresh_for`.
+/// Refreshes are at least [`Policy::refresh`] apart, so the engine can count them instead of
+/// reading a clock.
 pub(super) fn refreshes_within(policy: &Policy, fresh_for: Duration) -> u32 {
     let Some(last) = fresh_for.checked_sub(Duration::from_nanos(1)) else {
         return 0;

@@ -1,4 +1,4 @@
-//! The events that the driver reports to the engine.
+//! The events that the retry-join engine receives from its driver (the caller that does the I/O).
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{Reason, SourceId, Token};
 pub enum Event {
     /// The agent has started. Only the first `Started` event has an effect.
     Started,
-    /// A source's lookup succeeded, failed or timed out.
+    /// A join source's lookup succeeded, failed or timed out.
     Resolved {
         /// The token of the action that produced this result.
         token: Token,
@@ -23,9 +23,9 @@ pub enum Event {
     Joined {
         /// The token of the action that produced this result.
         token: Token,
-        /// The action's addresses at which another agent was joined. If empty, the join failed.
+        /// The addresses at which another agent was joined. If empty, the join failed.
         reached: Vec<Address>,
-        /// The action's addresses that turned out to be this agent's own.
+        /// The addresses that were tried and turned out to be this agent's own.
         own: Vec<Address>,
     },
     /// A [`Join`](super::Action::Join) failed: either no connection attempt completed, or all
@@ -47,11 +47,11 @@ pub enum Event {
     /// Gossip sees no other member alive any more.
     Isolated,
     /// The number of members or servers fell below the expected minimum. The driver should report
-    /// each drop only once, because every report queries all sources.
+    /// each drop only once, because every report triggers a lookup of all join sources.
     BelowFloor,
-    /// An operator requested an immediate lookup of all sources.
+    /// An operator requested an immediate lookup of all join sources.
     Asked,
-    /// A source's content has changed since its last attempt, for example because its file was
+    /// A join source's content has changed since its last attempt, for example because its file was
     /// edited.
     Changed(SourceId),
     /// The agent stops or leaves.
@@ -61,8 +61,7 @@ pub enum Event {
 /// The parts of a lookup result that the engine needs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Found {
-    /// The addresses to try, ports filled in, without this agent's own addresses as far as the
-    /// driver knows them.
+    /// The addresses to try, each with a port. Addresses known to be this agent's own are left out.
     pub addresses: Vec<Address>,
     /// The result also contained an address of this agent, which the driver removed.
     pub has_own: bool,
@@ -82,17 +81,16 @@ pub struct Failure {
     pub retry: Retry,
 }
 
-/// When to try again. It is the only part of a failure that the engine acts on.
+/// When to retry a failed lookup or join. The engine acts only on this, not on the failure's cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Retry {
     /// Do not retry: the source cannot work until the configuration is changed.
     Never,
     /// Retry after a backoff.
     Backoff,
-    /// Retry after a backoff, or sooner while waiting for servers to bootstrap with
-    /// ([`Policy::founds`](super::Policy::founds)): the source works, and may list more addresses
-    /// in a moment.
+    /// The join source works, and may list more addresses in a moment. Retry after a backoff, or
+    /// sooner if this server is waiting to bootstrap ([`Policy::founds`](super::Policy::founds)).
     Soon,
-    /// Retry after this delay, which the provider requested, plus a backoff.
+    /// Retry after this delay, which the discovery provider requested, plus a backoff.
     After(Duration),
 }

@@ -1,5 +1,5 @@
-//! What the sources have listed so far. The [bootstrap](crate::docs::one_cluster) uses this to
-//! count the servers that may exist.
+//! The addresses that the join sources have listed so far. The
+//! [bootstrap](crate::docs::one_cluster) uses this to count the servers that may exist.
 //!
 //! When in doubt it overcounts: a failed lookup removes no address, and a partial result adds to
 //! the last complete result instead of replacing it.
@@ -15,22 +15,23 @@ use super::{Found, SourceId};
 pub struct Evidence {
     /// The source.
     pub source: SourceId,
-    /// The source has returned a complete result at least once.
+    /// Whether the join source has ever returned a result in which no part of the lookup failed.
     pub is_complete: bool,
     /// The addresses in the source's last complete result, plus those in its last partial result if
     /// that is newer. Excludes this agent's own addresses.
     pub listed: BTreeSet<Address>,
-    /// The listed addresses at which another agent was joined, through any source.
+    /// The addresses in `listed` at which another agent was joined, even through another source.
     pub reached: BTreeSet<Address>,
 }
 
-/// A source's latest complete and partial lookup results.
+/// A join source's latest complete lookup result, and any newer result of a partly failed lookup.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
     /// The addresses of the latest partial result, if it is newer than `complete`.
     partial: BTreeSet<Address>,
-    /// The last result listed this agent, or one of its addresses turned out to lead to this agent.
+    /// Whether the last lookup listed this agent. That may be discovered only by trying to join one
+    /// of the listed addresses.
     has_own: bool,
 }
 
@@ -71,7 +72,7 @@ impl Listing {
     }
 }
 
-/// Which addresses led to another agent and which to this agent itself, across all sources.
+/// Which addresses led to another agent and which to this agent itself, across all join sources.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Contacts {
     reached: BTreeSet<Address>,

@@ -16,14 +16,14 @@ pub struct Policy {
     /// The maximum backoff, `retry_interval`. Default 30 s, as in Consul. A smaller value finds
     /// late peers sooner but calls provider APIs more often.
     pub interval: Duration,
-    /// `retry_max`: N gives N + 1 attempts for each source, as in Consul; `None`, the default, is
-    /// unlimited (0 in Consul). Counts only until the agent has joined for the first time.
+    /// The retry limit. N allows N + 1 attempts per join source, as in Consul. `None`, the default,
+    /// is unlimited (0 in Consul). The limit applies only until the agent first joins.
     pub retry_max: Option<NonZeroU32>,
     /// Whether this agent is a server waiting to bootstrap a cluster with others. Until it knows a
     /// leader, such a server repeats a successful lookup within 3 s, up to 200 times. Default
     /// false.
     pub founds: bool,
-    /// The minimum time between API calls while the cluster is healthy. Default 5 min.
+    /// The minimum time between discovery API calls while the cluster is healthy. Default 5 min.
     pub refresh: Duration,
 }
 

@@ -10,7 +10,7 @@ use super::{Action, Reason, Token};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SourceId(pub u16);
 
-/// Whether a source's failure is retried or fatal.
+/// Whether a join source's failure is retried or fatal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// The source is retried after a failure. The agent uses this kind for all its sources.
@@ -23,10 +23,10 @@ pub enum Kind {
 /// How much load a lookup puts on external services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
-    /// The source costs nothing, or only DNS queries, whose answers have a TTL. It is queried at
-    /// every refresh at which it is due.
+    /// A lookup is free, or needs only DNS queries, whose answers have a TTL. Every periodic
+    /// refresh queries the source, unless its last result is still valid.
     Light,
-    /// The source makes API calls. Such sources take turns, one per refresh.
+    /// A lookup calls an API, such as a cloud's. Such sources take turns, one per periodic refresh.
     Call,
 }
 
@@ -56,14 +56,14 @@ pub enum Activity {
     Idle,
     /// The source is being resolved.
     Resolving {
-        /// The number of the attempt in this round, from 1.
+        /// The attempt's number, counted from 1 in each round of lookups.
         attempt: u32,
         /// The token of the awaited event.
         token: Token,
     },
     /// The agent is trying to join the addresses that the source listed.
     Joining {
-        /// The number of the attempt in this round, from 1.
+        /// The attempt's number, counted from 1 in each round of lookups.
         attempt: u32,
         /// The token of the awaited event.
         token: Token,
@@ -82,7 +82,7 @@ pub enum Activity {
 /// Why a source is not tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ended {
-    /// The source used up its attempts before the first join. A new round restarts it.
+    /// The source exceeded `retry_max` before the first join. A new round of lookups restarts it.
     Exhausted,
     /// The source cannot work until the configuration is changed.
     Misconfigured,
@@ -97,11 +97,13 @@ pub struct Source {
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
     pub(super) listing: Listing,
-    /// How many fast retries remain while waiting for servers to bootstrap with.
+    /// How many fast retries remain. A server that is waiting to bootstrap uses them to repeat a
+    /// successful lookup within seconds, instead of backing off.
     fast_retries_left: u32,
-    /// The number of the last attempt in this round that was followed by a fast retry, or 0.
+    /// The number of the last attempt in this round of lookups that was retried with a shortened
+    /// delay, or 0. The exponential backoff counts from this attempt.
     last_fast_retry: u32,
-    /// How many refreshes to skip because the last result is still valid.
+    /// How many periodic refreshes to skip because the last lookup result is still valid.
     fresh: u32,
     token: Token,
 }
@@ -167,7 +169,8 @@ impl Source {
         }
     }
 
-    /// Uses up one fast retry after `attempt`. Returns `false` if none are left.
+    /// Uses up one fast retry, which shortens the delay after `attempt` while waiting to bootstrap.
+    /// Returns `false` if none are left.
     pub(super) const fn take_fast_retry(&mut self, attempt: u32) -> bool {
         let has_one = self.fast_retries_left > 0;
         if has_one {
@@ -177,29 +180,31 @@ impl Source {
         has_one
     }
 
-    /// Disables fast retries. Called once a leader is known.
+    /// Disables the fast retries that speed up a bootstrap. Called once a leader is known.
     pub(super) const fn stop_fast_retries(&mut self) {
         self.fast_retries_left = 0;
     }
 
-    /// The number of attempts since the last fast retry, which determines the exponential backoff.
+    /// The step of the exponential backoff: the number of attempts since the last fast retry (a
+    /// retry with a shortened delay, used while waiting to bootstrap).
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
         attempt.saturating_sub(self.last_fast_retry)
     }
 
-    /// Records how many refreshes the source's latest result stays valid for.
+    /// Makes this source skip that many periodic refreshes, while its latest result is valid.
     pub(super) const fn keep_for(&mut self, refreshes: u32) {
         self.fresh = refreshes;
     }
 
-    /// Counts a refresh and returns whether this source is due.
+    /// Counts down the periodic refreshes to skip. Returns `true` if none were left, so that this
+    /// source is due for a lookup.
     pub(super) const fn take_refresh(&mut self) -> bool {
         let is_due = self.fresh == 0;
         self.fresh = self.fresh.saturating_sub(1);
         is_due
     }
 
-    /// Whether the source's first attempt of this round is still running.
+    /// Whether the source's first attempt in this round of lookups is still running.
     pub(super) const fn is_on_first_attempt(&self) -> bool {
         matches!(
             self.activity,
@@ -207,7 +212,8 @@ impl Source {
         )
     }
 
-    /// Whether a new round would start this source.
+    /// Whether a new round of lookups would query this source: it is neither mid-attempt nor
+    /// misconfigured.
     pub(super) const fn is_startable(&self) -> bool {
         matches!(
             self.activity,

@@ -7,8 +7,8 @@ use super::{Probe, Question, Table};
 use crate::types::{RaftId, Reason};
 use crate::why::Told;
 
-/// Response times are compared in steps of this size, so that similar servers rank equally. The
-/// jitter of an idle datacenter network and a busy server is smaller than one step.
+/// Response times are compared in steps of this size, so that similar servers rank equally. One
+/// step exceeds the jitter caused by an idle datacenter network and a busy server.
 const LATENCY_STEP: Duration = Duration::from_millis(2);
 
 impl Table {
@@ -40,9 +40,9 @@ impl Table {
         });
     }
 
-    /// Returns the best result among the probed servers, or `None` if `probed` is empty. A server
-    /// that knows a leader is preferred, because a partitioned server knows only its own state.
-    /// Servers that did not respond or reported a worse status are demoted.
+    /// Returns the best readiness status reported by the probed servers, or `None` if `probed` is
+    /// empty. A server that knows a leader is preferred, because a partitioned server knows only
+    /// its own state. Servers that did not respond or reported a worse status are demoted.
     pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();

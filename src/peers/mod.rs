@@ -1,4 +1,4 @@
-//! The table of peers: what an agent knows about the server ports of other servers.
+//! The table of peers: what an agent has learned by probing the RPC ports of other servers.
 //!
 //! Gossip lists the servers, but it does not detect a blocked server port, and it takes many
 //! seconds to detect a hung process. One task in the agent therefore sends small probe requests and
@@ -35,7 +35,7 @@ pub struct Probe {
     pub question: Question,
 }
 
-/// The kinds of probe. Responding to a probe never commits a server to anything.
+/// The kinds of probe. All are plain queries: a server promises nothing by responding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Question {
     /// Requests the server's readiness status and, if it is not ready, the reason.
@@ -44,8 +44,8 @@ pub enum Question {
     Standing,
     /// Checks that the server port responds. Followers send this to their leader.
     Ping,
-    /// Requests the server's current leader, provided that its raft configuration includes this
-    /// raft id.
+    /// Asks a server who its leader is. It names the leader only if its raft configuration includes
+    /// the given raft id, which is the sender's.
     LeaderOf(RaftId),
     /// Checks whether an operator has removed the server with this raft id.
     Removal(RaftId),
@@ -117,7 +117,7 @@ struct History {
     probed_at: Option<Duration>,
     /// How long the probe took.
     took: Duration,
-    /// Why the probe failed, and since when all probes have failed.
+    /// Why the latest probe failed, and when the current run of failures began.
     failure: Option<(Failure, Duration)>,
     reason: Option<Said>,
     /// The last bootstrap state that the server reported. Kept even if later probes fail.
@@ -126,8 +126,8 @@ struct History {
     contact: Option<(Contact, Duration)>,
     /// The leaders that the server reported in the last two probe rounds.
     leaders: [Option<Leader>; 2],
-    /// When the server last sent a bootstrap message or, if it has sent none, when this agent began
-    /// to expect one. `None` if no message is expected.
+    /// When the server last sent this agent a bootstrap message. Before its first message, this is
+    /// when the wait for it began. `None` if no message is expected.
     bootstrap_message_at: Option<Duration>,
 }
 
@@ -163,7 +163,8 @@ impl Table {
             .retain(|row| servers.iter().any(|(_, role)| role.raft_id == row.id));
         for (member, role) in servers {
             let is_alive = member.status == MemberStatus::Alive;
-            // A server with a new node id is listed twice until gossip forgets the old id.
+            // A server with a new node id is listed twice until gossip forgets the old id. Do not
+            // let the dead member overwrite the server's row.
             let is_outdated = |row: &Row| {
                 row.member.says.node_id != member.says.node_id
                     && !is_alive
@@ -181,7 +182,7 @@ impl Table {
                 (history.failure, history.probed_at) = (None, None);
             }
             // A server with `bootstrap_expect` and no cluster queries all other servers once a
-            // second.
+            // second, so expect its messages. Their absence suggests that our port is blocked.
             let should_call = is_alive
                 && member.says.cluster.is_none()
                 && role.expect.is_some()
@@ -240,8 +241,8 @@ impl Table {
         }
     }
 
-    /// Returns the outcome of querying a server's bootstrap state within the last [`FRESH`], and
-    /// the state that the server last reported.
+    /// Returns whether a server answered a query for its bootstrap state, and the state that it
+    /// last reported. A result older than [`FRESH`] counts as `Contact::Unasked`.
     pub fn standing(&self, server: RaftId, now: Duration) -> (Contact, Option<Standing>) {
         let Some(Row { history, .. }) = self.row(server) else {
             return (Contact::Unasked, None);

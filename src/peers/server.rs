@@ -16,21 +16,21 @@ use super::{Leader, Probe, Question, Row, Table};
 use crate::types::{ClusterId, NodeId, RaftId};
 
 /// How long probes of the leader's port must fail before the port is reported unreachable. This
-/// spans four probes, and leaves time for clients to report the problem within ten seconds too.
+/// spans four probes, yet lets client agents learn of the problem and report it within ten seconds.
 pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
 /// How long an expected incoming message may be missing before this server's port is considered
 /// unreachable. Bootstrapping servers send a query every second and may wait a second for the
 /// response; a leader sends ten heartbeats a second and reconnects within a second.
 pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
-/// A leader transfers leadership after this many probe rounds without an incoming request, by which
-/// time the other servers have reported the problem. Rounds are counted instead of seconds, so that
-/// time in which the process was suspended does not count.
+/// A leader assumes that its port is blocked, and transfers leadership, after this many probe
+/// rounds without an incoming request. By then the other servers have reported the problem. Rounds
+/// are counted instead of seconds, so that time in which the process was suspended does not count.
 pub const UNPROBED_ROUNDS: u32 = 10;
 /// A server that has not responded for this long is assumed unable to vote. This spans two probes,
 /// so unresponsive servers are known by the time a missing leader is reported.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
-/// How long a TLS error keeps a new server out of raft before it is probed again. Short, so that an
-/// operator who fixes a TLS file sees the effect within seconds.
+/// How long after a TLS error a new server is probed again. Until then it is not added to raft.
+/// Short, so that an operator who fixes a TLS file sees the effect within seconds.
 const TLS_RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Maximum number of servers probed in one round; more than the voters of any realistic cluster.
 const PROBED_MAX: usize = 16;
@@ -110,7 +110,8 @@ impl Table {
         })
     }
 
-    /// Records that another server's probe or forwarded request has arrived.
+    /// Records that another server's probe or forwarded request has arrived. That proves this
+    /// server's port reachable, so it need not transfer leadership.
     pub const fn note_request(&mut self) {
         self.unprobed_rounds = 0;
     }

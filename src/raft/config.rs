@@ -49,12 +49,12 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-/// The range of valid multipliers, as in Consul.
+/// The range of valid values for `performance.raft_multiplier`, as in Consul.
 const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
-/// Minimum lease, in milliseconds. It covers two round trips of 75 ms, and equals the lease at
-/// multiplier 2, so multiplier 1 is no more sensitive to stalls on a busy machine.
+/// Minimum leader lease, in milliseconds. It covers two round trips of 75 ms. It equals the lease
+/// at `raft_multiplier` 2, so multiplier 1 tolerates stalls on a busy machine as well as 2 does.
 const LEASE_MIN: u32 = 200;
 
 /// Backoff between attempts to reach an unresponsive peer. The delays are short because a refused
@@ -71,8 +71,8 @@ pub struct RaftConfig {
     /// detects a dead leader sooner but causes more spurious elections on a busy machine.
     pub multiplier: u32,
     /// A snapshot is made once this many entries were committed since the last one; default 16,384
-    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more. A state
-    /// with many keys waits for up to eight times as many entries.
+    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more. If many
+    /// keys are stored, snapshots are up to eight times as far apart.
     pub snapshot_threshold: u64,
     /// How many entries covered by a snapshot stay in the log, for slightly lagging peers; default
     /// 10,240 (`raft_trailing_logs`).
@@ -99,7 +99,7 @@ pub enum ConfigError {
         /// The configured value.
         value: u32,
     },
-    /// A threshold of zero would snapshot after every entry.
+    /// `raft_snapshot_threshold` is zero, which would take a snapshot after every entry.
     #[error("raft_snapshot_threshold must be above 0")]
     Threshold,
     /// openraft rejected the configuration derived from the settings.
@@ -182,8 +182,8 @@ impl Timers {
         self.percent(300)
     }
 
-    /// A leader that is silent, or has no quorum, for this long (four leases) is no longer reported
-    /// as the leader.
+    /// How long a leader may be silent, or lack a quorum, before it is no longer reported as the
+    /// leader. Four times the lease duration.
     pub(super) const fn contact_timeout(self) -> Duration {
         self.percent(400)
     }
@@ -212,8 +212,9 @@ impl RaftConfig {
         let timers = self.timers();
         let config = Config {
             cluster_name: "quorate".to_owned(),
-            // openraft's own timers are off; see `pace`. The three intervals below therefore act as
-            // the heartbeat deadline, the vote deadline and the lease.
+            // openraft's own timers are off, because `pace.rs` schedules heartbeats and elections.
+            // The three intervals below therefore act as the heartbeat deadline, the vote deadline
+            // and the lease.
             enable_tick: false,
             heartbeat_interval: millis(timers.heartbeat_timeout()),
             election_timeout_min: millis(timers.vote()),

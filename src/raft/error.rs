@@ -31,7 +31,8 @@ pub enum RaftError {
         /// The error message from openraft.
         reason: String,
     },
-    /// `initialize` was called on a node that has a log, has voted, or is not among the voters.
+    /// A cluster cannot be bootstrapped here: this node already has a log, has already voted, or is
+    /// not among the initial voters.
     #[error("bootstrap a cluster: {reason}")]
     Initialize {
         /// The error message from openraft.
@@ -70,8 +71,8 @@ pub enum WriteError {
         /// the leader but cannot reach a quorum.
         leader: Option<Peer>,
     },
-    /// Leadership was lost, or no quorum confirmed for 10 s, while the write was under way: it
-    /// may or may not be committed.
+    /// The write may or may not be committed. Either leadership was lost while it was under way, or
+    /// no quorum confirmed it within 10 s.
     #[error("no quorum confirmed the write; it may or may not have been done")]
     Uncertain {
         /// The leader as far as this node knows.
@@ -124,14 +125,14 @@ pub enum MembershipError {
         /// The leader as far as this node knows.
         leader: Option<Peer>,
     },
-    /// Leadership was lost, or no quorum confirmed for 10 s, while the change was under way: it
-    /// may or may not be committed.
+    /// The membership change may or may not be committed. Either leadership was lost while it was
+    /// under way, or no quorum confirmed it within 10 s.
     #[error("no quorum confirmed the change; it may or may not have been made")]
     Uncertain {
         /// The leader as far as this node knows.
         leader: Option<Peer>,
     },
-    /// Another change is not committed yet; try again.
+    /// Another membership change is not committed yet; try again.
     #[error("another change of the raft configuration is under way")]
     InProgress,
     /// The raft node is not in the configuration.

@@ -242,7 +242,8 @@ impl Raft {
         let lease = self.inner.timers.read_lease();
         match freshness {
             Freshness::Lease if self.is_lease_held(lease) => Ok(()),
-            // There is no valid lease, for example at the start of a term. Heartbeats renew it.
+            // There is no valid lease, for example at the start of a term. Have openraft confirm
+            // leadership; its heartbeats renew the lease.
             Freshness::Lease => {
                 Box::pin(self.confirm(LinearizerOption::new(Some(lease), true))).await
             }
@@ -253,7 +254,7 @@ impl Raft {
         }
     }
 
-    /// Has openraft confirm this node's leadership, and waits until the state has caught up.
+    /// Asks openraft to confirm this node's leadership, and waits until the state has caught up.
     async fn confirm(&self, option: LinearizerOption) -> Result<(), ReadError> {
         // On a slow link, confirmation takes up to two round trips: one for the heartbeat in flight
         // and one for a new heartbeat.
@@ -289,12 +290,12 @@ impl Raft {
         self.inner.published.state()
     }
 
-    /// Watches for changes that affect a query and reach [`Self::state`] after this call.
+    /// Watches for changes to [`Self::state`], made after this call, that affect the query.
     pub(crate) fn watch(&self, query: &Query) -> Watch {
         self.inner.published.watch(query)
     }
 
-    /// Whether the key is in its lock delay, which starts when the session holding its lock ends.
+    /// Whether the key cannot be locked yet, because the session that held its lock ended recently.
     pub(crate) fn is_lock_delayed(&self, key: &str) -> bool {
         self.inner.published.is_lock_delayed(key)
     }
@@ -337,7 +338,8 @@ impl Raft {
         )
     }
 
-    /// The index of a query's result in [`Self::state`], without cloning the state.
+    /// The raft index that a blocking query compares to detect a change in its result. Read from
+    /// [`Self::state`] without cloning the state.
     pub(crate) fn index_of(&self, query: &Query) -> u64 {
         self.inner.published.index_of(query)
     }
@@ -347,7 +349,7 @@ impl Raft {
         self.inner.published.query(query)
     }
 
-    /// Watches the leader and the configuration. The current value counts as seen.
+    /// Watches the leader and the configuration. The receiver wakes only for later changes.
     pub(crate) fn view(&self) -> watch::Receiver<RaftView> {
         let mut view = self.inner.view.clone();
         view.mark_unchanged();

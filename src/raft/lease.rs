@@ -46,7 +46,8 @@ pub(super) fn is_expired(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> 
     metrics.state == ServerState::Leader && !is_acked_within(metrics, lease)
 }
 
-/// Time since this leader sent the last message that a quorum acknowledged, if any.
+/// The age of this leader's latest quorum acknowledgement, if any, measured from when the
+/// acknowledged message was sent.
 pub(super) fn since_quorum_ack(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
     if is_only_voter(metrics) {
         return Some(Duration::ZERO);

@@ -33,12 +33,12 @@ pub(super) struct Published {
 }
 
 impl Published {
-    /// The state as of the last published entry; O(1).
+    /// The latest state that is visible to readers. Cloning it takes constant time.
     pub(super) fn state(&self) -> State {
         State::clone(&self.state.load())
     }
 
-    /// Index of the last entry that the published state holds; 0 while there is none.
+    /// Watches the index of the last applied entry that readers can see; 0 while there is none.
     pub(super) fn applied(&self) -> watch::Receiver<u64> {
         self.applied.subscribe()
     }
@@ -48,7 +48,7 @@ impl Published {
         self.watchers.register(self.state.load().topics(query))
     }
 
-    /// Whether the key is in its lock delay, which starts when the session holding its lock ends.
+    /// Whether the key cannot be locked yet, because the session that held its lock ended recently.
     pub(super) fn is_lock_delayed(&self, key: &str) -> bool {
         self.lock_delays.holds(key)
     }
@@ -113,8 +113,8 @@ impl Machine {
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
             EntryPayload::Normal(proposal) if matches!(*proposal.0, Command::Restore { .. }) => {
-                // Apply a restore on a blocking thread. Decoding a large state on the async runtime
-                // would delay heartbeats.
+                // Restore an operator's snapshot on a blocking thread. Decoding a large state on
+                // the async runtime would delay heartbeats.
                 let (mut state, mut noted) = (Box::new(self.state.clone()), changes.clone());
                 let work = move || {
                     (

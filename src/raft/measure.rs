@@ -30,8 +30,8 @@ pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {
     }
 }
 
-/// Counts elections from samples of the status. A new term reveals an election that began and ended
-/// between two samples.
+/// Counts this node's elections for telemetry, by sampling its raft status. A new term reveals an
+/// election that began and ended between two samples.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     last_started: Option<u64>,
@@ -39,7 +39,8 @@ pub(super) struct Elections {
 }
 
 impl Elections {
-    /// Records one sample. On the leader, also records how long ago each voter responded.
+    /// Updates the election metrics from `status`. On the leader, also measures how long ago each
+    /// other voter responded.
     pub(super) fn record(&mut self, status: &Status) {
         let has_started = matches!(status.state, ServerState::Candidate | ServerState::Leader);
         if has_started && self.last_started.replace(status.term) != Some(status.term) {

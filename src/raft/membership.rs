@@ -139,7 +139,8 @@ impl Raft {
         }
     }
 
-    /// The status if this node leads; otherwise the known leader, as the error.
+    /// Returns the raft status if this node is the leader. Otherwise the error holds the leader, if
+    /// one is known.
     fn leading(&self) -> Result<Status, Option<Peer>> {
         let status = self.status();
         if status.is_leader() {
@@ -158,8 +159,8 @@ impl Raft {
 
     /// Writes an edited configuration as a single entry, so no leader can leave a change half done.
     /// This is safe if at most one voter is added or removed, because old and new majorities then
-    /// overlap (Raft dissertation, section 4.1). openraft checks that, and that no other change
-    /// came in between.
+    /// overlap (Raft dissertation, section 4.1). openraft enforces that limit, and rejects the
+    /// entry if the configuration changed after it was read here.
     async fn append(&self, edit: impl FnOnce(&mut Members)) -> Result<(), MembershipError> {
         let observed = Arc::clone(&self.inner.metrics.borrow_watched().membership_config);
         let mut members = Members {

@@ -55,7 +55,7 @@ pub enum OfflineError {
     },
 }
 
-/// How much of the log is applied to the new snapshot.
+/// How much of the log goes into the snapshot that is written to recover from a lost quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
     /// The whole log, treating every entry as committed. Use this when the server becomes the only
@@ -86,7 +86,8 @@ pub struct Stored {
     pub last: Option<(u64, u64)>,
     /// Index and term of the last entry that the snapshot covers.
     pub snapshot: Option<(u64, u64)>,
-    /// The recorded commit index. It is not synced, so later entries may be committed too.
+    /// The recorded commit index. It is written without an fsync, so later entries may be committed
+    /// too.
     pub committed: Option<u64>,
     /// The last configuration, committed or not, sorted by name.
     pub peers: Vec<StoredPeer>,
@@ -163,7 +164,7 @@ pub fn write_snapshot(
     Ok(snapshot::replace(&snapshot_dir(dir), &meta, &replay.state)?)
 }
 
-/// Drops the entries that the newest snapshot covers from the log, and keeps the vote. Blocks.
+/// Purges the log entries that the newest snapshot covers, and keeps the vote. Blocks.
 ///
 /// # Errors
 /// See [`OfflineError`].

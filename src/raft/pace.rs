@@ -48,7 +48,8 @@ struct ElectionTimer {
 }
 
 impl ElectionTimer {
-    /// When to start an election. `turn` is the number of voters ahead of this voter.
+    /// When to start an election. Voters take turns to avoid split votes; `turn` is the number of
+    /// voters that go before this one.
     fn expires_at(self, timers: Timers, turn: u32) -> Instant {
         let margin = if self.is_gone {
             timers.skew()
@@ -122,7 +123,7 @@ impl Pace {
         Some(())
     }
 
-    /// Waits for the election timeout, probing the silent leader on the way, and then starts an
+    /// Waits for the election timeout, probing the silent leader meanwhile, and then starts an
     /// election. Starts no election if a leader makes contact in the meantime.
     async fn wait(
         &self,

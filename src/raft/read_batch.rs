@@ -12,17 +12,17 @@ use super::error::ReadError;
 
 type Confirmed = Result<(), ReadError>;
 
-/// Groups reads into batches, and confirms one batch at a time.
+/// Groups consistent reads into batches that share one leadership check. One check runs at a time.
 #[derive(Debug, Default)]
 pub(super) struct ReadBatches {
-    /// The result of the batch that new reads join.
+    /// The cell for the result of the next leadership check, which newly arriving reads wait for.
     open: ArcSwap<OnceCell<Confirmed>>,
     in_flight: Mutex<()>,
 }
 
 impl ReadBatches {
-    /// Returns the result of a confirmation that began after this call. One read of each batch runs
-    /// its `confirm`; if that read is cancelled, another read of the batch takes over.
+    /// Returns the result of a leadership check that began after this call. One read of each batch
+    /// runs its `confirm`; if that read is cancelled, another read of the batch takes over.
     pub(super) async fn join<F: Future<Output = Confirmed>>(
         &self,
         confirm: impl FnOnce() -> F,

@@ -127,8 +127,8 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
-    /// After this long without contact or without a quorum, no leader is reported. openraft would
-    /// name the last leader forever, because the term does not advance without a quorum.
+    /// How long a leader may be silent, or lack a quorum, before it is no longer reported. openraft
+    /// would name the last leader forever, because the term does not advance without a quorum.
     contact_timeout: Duration,
 }
 
@@ -162,7 +162,7 @@ impl StatusWatch {
             .map(index_and_term);
         let metrics = self.metrics.borrow_watched();
         let mut status = to_status(&metrics);
-        // The end of the log comes from the data metrics, which are a separate channel.
+        // `last_log` comes from openraft's data metrics, a separate channel from `metrics`.
         status.last_log = last_log;
         let contact = Contact::new(&metrics, &self.inbox, self.contact_timeout);
         status.last_contact = contact.age;

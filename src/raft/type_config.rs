@@ -26,7 +26,8 @@ pub struct Peer {
 }
 
 /// A command in the log. `Debug` and `Display` hide its contents, because openraft prints entries
-/// in its own log lines. It is shared, because the log clones an entry for each of its readers.
+/// in its own log lines. It is in an `Arc`, because the log clones an entry for each of its
+/// readers.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Proposal(pub(super) Arc<Command>);
 

@@ -17,7 +17,7 @@ use crate::types::RaftId;
 /// How often the status is polled. openraft sends no event when a leader stops responding.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The leader and the configuration. On a client it is empty and never changes.
+/// The raft leader and configuration. On a client agent, the view is empty and never changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RaftView {
     /// Whether this server is the leader.
@@ -59,7 +59,8 @@ async fn publish(
 ) {
     let mut elections = Elections::default();
     loop {
-        // Check before reading the status, which is then at least as new as the last event.
+        // Check this before reading the status. If the check passes, the status is then sure to
+        // include the latest change signalled by `server`.
         let is_current = has_caught_up(&all, &server);
         let status = watch.status();
         elections.record(&status);
@@ -71,7 +72,8 @@ async fn publish(
             if is_current && status.leader.is_some() {
                 server.changed().await.is_ok()
             } else {
-                // Any heartbeat may show that there is a leader again.
+                // There is no leader, or the status lags behind `server`. Wake on every status
+                // change, because any heartbeat may show that there is a leader again.
                 watch.changed().await.is_ok()
             }
         };
@@ -82,8 +84,8 @@ async fn publish(
     view.send_replace(RaftView::default());
 }
 
-/// Whether the full metrics already show the last change of the server metrics. openraft publishes
-/// the server metrics first.
+/// Whether openraft's full metrics (`all`) show the same vote, role, leader and membership as its
+/// server metrics. They can lag, because openraft publishes the server metrics first.
 fn has_caught_up(all: &Metrics, server: &ServerMetrics) -> bool {
     let (all, server) = (all.borrow_watched(), server.borrow_watched());
     (all.vote, all.state, all.current_leader) == (server.vote, server.state, server.current_leader)

@@ -1,4 +1,5 @@
-//! The watches of blocking queries, indexed by topic and by key prefix.
+//! The watches of blocking queries, indexed by key prefix and by topic (a part of the state, such
+//! as one key or one service).
 //!
 //! A write costs one lookup per topic that it touched and per distinct length of watched prefixes,
 //! however many other watches exist.
@@ -26,7 +27,8 @@ struct Waiting {
     next_id: u64,
     by_topic: HashMap<Topic, Waiters>,
     by_prefix: HashMap<String, Waiters>,
-    /// The number of watched prefixes of each length.
+    /// The number of watched key prefixes of each length. A write looks up only those prefixes of
+    /// its key that have one of these lengths.
     lengths: BTreeMap<usize, usize>,
 }
 
@@ -164,7 +166,7 @@ impl Waiting {
     }
 }
 
-/// Removes a watch and returns whether it was the last under `name`.
+/// Removes watch `id`, and returns whether it was the last one on the topic or key prefix `name`.
 fn remove_from<K, Q>(map: &mut HashMap<K, Waiters>, name: &Q, id: u64) -> bool
 where
     K: std::hash::Hash + Eq + std::borrow::Borrow<Q>,

@@ -31,7 +31,7 @@ pub enum RpcError {
         /// The address to bind.
         addr: SocketAddr,
     },
-    /// The server port cannot be opened for another reason.
+    /// The server port cannot be opened, for a reason other than the address being in use.
     #[error("listen on {addr} for other agents; the address is set by -bind and -server-port")]
     Bind {
         /// The address to bind.
@@ -60,7 +60,8 @@ pub enum RpcError {
     ClusterConflict {
         /// The names and ids of both agents.
         conflict: Arc<Conflict>,
-        /// `NotSent`, unless the conflict was detected only in the response.
+        /// Whether the request may have run. `NotSent`, unless the differing cluster ids were
+        /// detected only in the response.
         outcome: Outcome,
     },
     /// The connection was lost before the response arrived.
@@ -68,7 +69,8 @@ pub enum RpcError {
     Broken {
         /// The other agent.
         addr: SocketAddr,
-        /// `NotSent` if the request was still queued or the listener declined it while stopping.
+        /// Whether the request may have run. `NotSent` if it was still queued, or if the other
+        /// agent was shutting down and declined it.
         outcome: Outcome,
         /// The I/O error.
         source: Arc<io::Error>,

@@ -28,7 +28,7 @@ pub(super) enum Kind {
     Request,
     /// The response to the request with the same id.
     Answer,
-    /// The service refused; the payload is the reason as text.
+    /// The request handler refused the request. The payload is the reason, as text.
     Refusal,
     /// The agents are in different clusters, so the request was not run. The frame carries the
     /// listener's cluster id.
@@ -75,7 +75,7 @@ pub(super) enum FrameError {
         claimed: usize,
         /// The length of a frame without payload.
         least: usize,
-        /// The length of a frame with the largest payload.
+        /// The length of a frame whose payload has the maximum allowed size.
         most: usize,
     },
     /// The kind is not known.
@@ -97,8 +97,8 @@ impl Frame {
     /// Writes the frame's header.
     pub(super) fn put_head(&self, out: &mut BytesMut) {
         let length = HEAD_BYTES - LENGTH_BYTES + self.payload.len();
-        // Payloads are bounded far below 4 GiB before they get here; a larger length would be
-        // refused by the reader.
+        // The fallback to `u32::MAX` is never used, because payloads are limited to far below 4
+        // GiB. The receiver would reject such a length anyway.
         out.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
         out.put_u8(self.kind.code());
         out.put_u64(self.id);

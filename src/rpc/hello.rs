@@ -21,8 +21,8 @@ pub(super) const FIRST_BYTE: u8 = b'q';
 const VERSION: u16 = 1;
 /// Size of the hello's fixed header (magic, version and length), in bytes.
 const PRELUDE_BYTES: usize = 8;
-/// Maximum size of a hello's body. It fits two names of 128 bytes and two ids of up to 19 bytes,
-/// with room for future fields.
+/// Maximum size of a handshake message's body. It fits two names of 128 bytes and two ids of up to
+/// 19 bytes, with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
 
 /// Why the handshake failed.
@@ -55,7 +55,7 @@ pub enum HelloError {
     Tls(Fault),
 }
 
-/// Sends our hello.
+/// Sends this agent's hello, the handshake message that carries its identity.
 ///
 /// # Errors
 ///
@@ -79,8 +79,8 @@ pub(super) async fn send(
     write(to, &out).await
 }
 
-/// Sends a hello without a body, in response to a TLS handshake when TLS is not configured here.
-/// The peer learns that this agent expects plaintext, but not the agent's identity.
+/// Sends only the header of a handshake message, to a peer that tried TLS although this agent has
+/// none configured. The peer learns that this agent expects plaintext, but not its identity.
 ///
 /// # Errors
 ///

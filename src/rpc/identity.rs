@@ -15,7 +15,7 @@ use crate::host::{LogLimiter, Refusal};
 use crate::tls::Tls;
 use crate::types::{ClusterId, Datacenter, NodeId, NodeName, Reason};
 
-/// The identity that an agent sends in its hello.
+/// The identity that an agent sends in the handshake of an RPC connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
     /// The agent's node id.
@@ -26,7 +26,7 @@ pub struct Party {
     pub datacenter: Datacenter,
     /// The agent's cluster, if it has joined one.
     pub cluster: Option<ClusterId>,
-    /// Identifies this run of the agent; 0 if unknown.
+    /// Tells restarts of the agent apart: its start time in milliseconds since 1970; 0 if unknown.
     pub generation: u64,
 }
 
@@ -79,7 +79,7 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// The cluster conflicts so far, whichever side detected them.
+/// A tally of contacts with agents that have a different cluster id, whichever side noticed.
 #[derive(Debug, Clone, Default)]
 pub struct Conflicts {
     /// The number of connections and requests rejected for a cluster conflict since startup.
@@ -88,7 +88,7 @@ pub struct Conflicts {
     pub last: Option<Arc<Conflict>>,
 }
 
-/// This agent's identity. Clones share the count of conflicts.
+/// This agent's identity on RPC connections. Clones share the count of cluster id conflicts.
 #[derive(Debug, Clone)]
 pub struct Identity {
     node_id: NodeId,
@@ -141,7 +141,7 @@ impl Identity {
         &self.tls
     }
 
-    /// Watches the conflicts; notified on each new conflict.
+    /// Returns a receiver that is notified of each contact with an agent of a different cluster.
     pub fn conflicts(&self) -> watch::Receiver<Conflicts> {
         self.conflicts.subscribe()
     }
@@ -179,7 +179,7 @@ impl Identity {
         }
     }
 
-    /// Counts and reports a conflict, whether detected here or reported by the other side.
+    /// Counts and reports a mismatch of cluster ids, whichever side detected it.
     pub(super) fn conflict(
         &self,
         remote: &Remote,

@@ -35,7 +35,8 @@ pub(super) struct Inbound<S> {
     running: JoinSet<Done>,
     /// Payload bytes of the requests in `running`.
     running_bytes: usize,
-    /// The id after the last request that was read.
+    /// The id of the last request read, plus one. Sent at shutdown, to tell the peer which requests
+    /// will not run.
     next_id: u64,
     outbox: Outbox,
 }
@@ -53,10 +54,10 @@ impl<S: Service> Inbound<S> {
         }
     }
 
-    /// Serves until the peer closes the connection or it is idle for twice `Limits::idle`. Requests
-    /// still running then finish, but their responses are dropped. On shutdown, sends `Closing` and
-    /// lets the peer close the connection, because closing from this side could lose the last
-    /// response.
+    /// Serves requests until the peer closes the connection, or until it has been idle for twice
+    /// `Limits::idle`. Requests that are still running finish, but their responses are dropped. On
+    /// shutdown, sends `Closing` and lets the peer close the connection, because closing from this
+    /// side could lose the last response.
     pub(super) async fn run(mut self, stream: Stream) -> io::Result<()> {
         let ended = self.serve(stream).await;
         while let Some(done) = self.running.join_next().await {

@@ -28,20 +28,20 @@ pub struct Limits {
     /// Maximum number of bytes queued for writing on a connection, which one frame may overshoot.
     /// At the limit, no more requests are accepted. Default 1 MiB, about a second at 10 Mbit/s.
     pub unsent_bytes: usize,
-    /// How many requests a pool queues for one connection. Default 1,024.
+    /// Maximum number of outbound requests queued for one connection. Default 1,024.
     pub queued: usize,
     /// Timeout for connecting. Default 2 s. TCP retransmits a lost SYN after 1 s (RFC 6298,
     /// section 2) and again after 3 s, so reconnecting is faster than waiting for the second
     /// retransmission.
     pub connect: Duration,
-    /// Timeout for reading the other side's hello after connecting. Default 5 s.
+    /// Timeout for reading the other side's handshake message after connecting. Default 5 s.
     pub hello: Duration,
     /// How long a write may make no progress before the connection is closed. Default 30 s. This
     /// lets a paused peer resume, but frees a dead peer's buffers long before TCP's own timeout of
     /// about 15 minutes.
     pub stall: Duration,
-    /// How long a pool keeps an idle connection open. Default 5 min. A listener waits twice as
-    /// long, because closing from its side could lose a request that is in flight.
+    /// How long an idle outbound connection stays open. Default 5 min. The accepting side waits
+    /// twice as long, because closing from that side could lose a request that is in flight.
     pub idle: Duration,
     /// How long running requests may continue after the listener starts to shut down. Default 1 s.
     pub drain: Duration,

@@ -22,8 +22,8 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// Cancelled requests are removed from the table of pending requests when it reaches this size, and
-/// again each time it doubles.
+/// The size at which the table of pending requests is first cleared of cancelled requests. It is
+/// cleared again each time it doubles.
 const SWEEP_MIN: usize = 64;
 
 /// A request that has left the queue and awaits its response.
@@ -131,7 +131,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Moves further queued requests to the outbox, so that they go out in the same write.
+    /// Moves further queued requests to the write buffer, so that they go out in the same write.
     fn enqueue_more(&mut self, requests: &mut mpsc::Receiver<Outgoing>) {
         while self.outbox.remaining() < self.dialler.limits.unsent_bytes {
             match requests.try_recv() {

@@ -1,4 +1,4 @@
-//! The web page: one document with its style and script, below `ui_config.content_path`.
+//! The web UI: one HTML document with inline style and script, served at `ui_config.content_path`.
 //!
 //! The page gets all data from the API. Its security policy allows the browser to run only this
 //! script and to connect only to this agent, and never to interpret text as HTML.
@@ -41,7 +41,7 @@ const SCRIPT: &[&str] = &[
     include_str!("start.js"),
 ];
 
-/// The response while the web page is off.
+/// The response body for requests to the web UI while it is disabled.
 const OFF: &str = "The web page is off. Turn it on with `-ui`, or with `ui_config { enabled = true }` \
                    in a file, and start the agent again.";
 

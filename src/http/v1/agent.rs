@@ -79,15 +79,15 @@ pub(in crate::http) fn reload(
     .boxed()
 }
 
-/// Joins the agent at the address in the path.
+/// Joins another agent, whose address is given in the URL path.
 pub(in crate::http) fn join(
     context: Context,
     request: ApiRequest,
 ) -> BoxFuture<'static, Result<Reply, Refusal>> {
     async move {
         match context.node.join(&request.rest).await {
-            // Consul's clients expect a self-join to succeed. `quorate join` passes `?others` to
-            // get an error instead.
+            // Consul's clients expect a join to this agent's own address to succeed. `quorate join`
+            // passes `?others` to get an error instead.
             Err(NodeError::Failed(text))
                 if text.ends_with(OWN_ADDRESS) && !request.params.has("others") =>
             {
@@ -99,9 +99,9 @@ pub(in crate::http) fn join(
     .boxed()
 }
 
-/// Leaves the cluster; with `?force` even if the remaining servers would have no quorum. As in
-/// Consul the body is empty; with `?stages` it has one line for each step. The leave runs in its
-/// own task, so that it completes even if the client disconnects.
+/// Leaves the cluster. With `?force`, leaves even if the remaining servers would have no quorum.
+/// The response body is empty, as in Consul, unless `?stages` requests one line per step. The leave
+/// runs in its own task, so that it completes even if the client disconnects.
 pub(in crate::http) fn leave(
     context: Context,
     request: ApiRequest,
@@ -119,7 +119,7 @@ pub(in crate::http) fn leave(
     .boxed()
 }
 
-/// Marks the failed member in the path as left, or forgets it with `?prune`.
+/// Marks the failed member named in the URL path as left, or forgets it with `?prune`.
 pub(in crate::http) fn force_leave(
     context: Context,
     request: ApiRequest,

@@ -64,7 +64,7 @@ pub(in crate::http) fn deregister(
     .boxed()
 }
 
-/// Sets the check in the path to passing.
+/// Sets the check named in the URL path to passing.
 pub(in crate::http) fn pass(
     context: Context,
     request: ApiRequest,
@@ -72,7 +72,7 @@ pub(in crate::http) fn pass(
     note(context, request, Health::Passing)
 }
 
-/// Sets the check in the path to warning.
+/// Sets the check named in the URL path to warning.
 pub(in crate::http) fn warn(
     context: Context,
     request: ApiRequest,
@@ -80,7 +80,7 @@ pub(in crate::http) fn warn(
     note(context, request, Health::Warning)
 }
 
-/// Sets the check in the path to critical.
+/// Sets the check named in the URL path to critical.
 pub(in crate::http) fn fail(
     context: Context,
     request: ApiRequest,
@@ -100,7 +100,7 @@ fn note(
     .boxed()
 }
 
-/// Sets the check in the path to the state in the body.
+/// Sets the check named in the URL path to the health state given in the request body.
 pub(in crate::http) fn update(
     context: Context,
     request: ApiRequest,
@@ -118,8 +118,8 @@ pub(in crate::http) fn update(
     .boxed()
 }
 
-/// Sets the state of a TTL check. Waits for the catalogue write only if the update must be synced
-/// immediately, as after a state change.
+/// Sets the state of a TTL check. If the update must reach the catalogue immediately, for example
+/// because the state changed, also waits for that write.
 async fn speak(context: &Context, id: &str, status: Health, text: &str) -> Result<Reply, Refusal> {
     let services = context.services()?;
     if services.speak(id, status, text).await? {
@@ -128,7 +128,7 @@ async fn speak(context: &Context, id: &str, status: Health, text: &str) -> Resul
     Ok(Reply::empty())
 }
 
-/// The health of the service with the id in the path.
+/// Returns the health of the local service whose id is given in the URL path.
 pub(in crate::http) fn health_by_id(
     context: Context,
     request: ApiRequest,
@@ -149,8 +149,8 @@ pub(in crate::http) fn health_by_id(
     .boxed()
 }
 
-/// The health of the services with the name in the path. The least healthy instance determines the
-/// status code.
+/// Returns the health of the local instances of the service named in the URL path. The least
+/// healthy instance determines the status code.
 pub(in crate::http) fn health_by_name(
     context: Context,
     request: ApiRequest,
@@ -206,7 +206,8 @@ const fn status(aggregated: AggregatedStatus) -> StatusCode {
     }
 }
 
-/// Replies with only the name of the state if plain text is requested, otherwise with all details.
+/// Replies with the full health details or, if plain text is requested, with only the name of the
+/// health state, such as `passing`.
 fn answer<T: serde::Serialize>(
     request: &ApiRequest,
     aggregated: &str,

@@ -107,7 +107,7 @@ pub(in crate::http) fn deregister(
     .boxed()
 }
 
-/// Starts or ends the maintenance mode of the service in the path.
+/// Starts or ends the maintenance mode of the service named in the URL path.
 pub(in crate::http) fn maintenance(
     context: Context,
     request: ApiRequest,
@@ -145,8 +145,8 @@ async fn maintain(
     Ok(Reply::empty())
 }
 
-/// Waits until the change is in the catalogue. An error is not reported to the client, because the
-/// agent will retry the write.
+/// Waits until changes to this agent's services and checks reach the catalogue. An error is not
+/// reported to the client, because the agent will retry the write.
 pub(super) async fn sync(services: &Services) {
     if let Err(error) = services.synced().await {
         error!(target: "agent.http", %error, "failed to sync changes");

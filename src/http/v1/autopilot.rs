@@ -58,8 +58,8 @@ async fn change(context: Context, request: ApiRequest) -> Result<Reply, Refusal>
     Reply::json(&params, &(applied == Applied::Done))
 }
 
-/// Server health. The status is 200 if all are healthy and otherwise 429, so that a load balancer
-/// can use it.
+/// Returns the health of all servers. The HTTP status is 200 if all are healthy and otherwise 429,
+/// so that a load balancer can act on it.
 pub(in crate::http) fn health(
     context: Context,
     request: ApiRequest,

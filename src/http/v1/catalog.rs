@@ -26,7 +26,7 @@ pub(in crate::http) fn datacenters(context: Context, request: ApiRequest) -> Ser
     .boxed()
 }
 
-/// Writes a node with a service and checks.
+/// Registers a node in the catalogue, along with any service and checks in the request.
 pub(in crate::http) fn register(context: Context, request: ApiRequest) -> Served {
     async move {
         let params = request.params.clone();
@@ -182,7 +182,7 @@ impl Wanted {
     }
 }
 
-/// The query for the service in the path, and the filters for its instances.
+/// Builds the query for the service named in the URL path, and the filters for its instances.
 pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Wanted), Refusal> {
     if request.rest.is_empty() {
         return Err(Refusal::bad("Missing service name"));
@@ -198,7 +198,7 @@ pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Wanted)
     Ok((query, wanted))
 }
 
-/// A node with its services by id; null if it does not exist.
+/// Returns a node and its services, keyed by service id; null if the node does not exist.
 pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
     async move {
         let query = node_query(&request)?;

@@ -142,7 +142,7 @@ pub(in crate::http) fn list(
     .boxed()
 }
 
-/// Whether the filters of an event select a node with these services.
+/// Whether an event's node, service and tag filters match `node`, which runs `services`.
 fn is_for(event: &UserEvent, node: &str, services: &BTreeMap<String, Arc<Service>>) -> bool {
     let filters = [&event.node_filter, &event.service_filter, &event.tag_filter];
     let [Ok(nodes), Ok(names), Ok(tags)] = filters.map(|text| pattern(text)) else {

@@ -1,4 +1,4 @@
-//! `/v1/internal/ui/`: the data for a page of Consul's web interface in one response.
+//! `/v1/internal/ui/`: endpoints that each return all the data for one page of Consul's web UI.
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;

@@ -54,8 +54,8 @@ pub(in crate::http) fn serve(
     .boxed()
 }
 
-/// Checks the parameters and returns the value of `local-only`. `relay-factor` has no effect,
-/// because members answer over TCP.
+/// Validates a keyring request's query parameters and returns the value of `?local-only`. Consul's
+/// `?relay-factor` is accepted but has no effect, because members answer over TCP.
 fn check_params(request: &ApiRequest) -> Result<bool, Refusal> {
     let relay = request.params.non_empty("relay-factor").unwrap_or("0");
     if !matches!(relay.parse(), Ok(0..=5_u8)) {
@@ -95,8 +95,8 @@ async fn operate(context: &Context, change: Option<KeyChange>) -> Result<Vec<Mem
     Err(Refusal::failed(summary + &lines.concat()))
 }
 
-/// Counts how many members have each key. Clients expect a WAN pool, so with `wan` only servers are
-/// counted, as in Consul.
+/// Counts how many members have each gossip key. With `wan`, counts only servers, to imitate the
+/// WAN gossip pool that Consul's clients expect.
 fn pool(members: &[MemberKeys], wan: bool) -> KeyringJson {
     let datacenter = members.first().map(|it| it.member.datacenter.to_string());
     let mut pool = KeyringJson {

@@ -113,7 +113,7 @@ async fn put(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
     write(context, command, &params).await
 }
 
-/// The session that acquires or releases the lock, and whether it releases it.
+/// A lock operation on a key: the session, and `true` to release the lock or `false` to acquire it.
 type Lock = (SessionId, bool);
 
 /// Parses `?acquire` or `?release`. These two and `?cas` are mutually exclusive.

@@ -1,5 +1,5 @@
-//! The `/v1/` endpoints, with one file per group. Handlers only translate: from a request to a call
-//! on the agent, and from the result to Consul's JSON.
+//! The `/v1/` endpoints, with related endpoints in one file. Handlers only translate: from a
+//! request to a call on the agent, and from the result to Consul's JSON.
 
 pub(super) mod agent;
 pub(super) mod agent_checks;

@@ -63,7 +63,7 @@ pub(in crate::http) fn transfer_leader(
     .boxed()
 }
 
-/// Abandons a bootstrap that this server has promised to take part in and that cannot finish.
+/// Abandons a stuck attempt to bootstrap a cluster, which this server had promised to take part in.
 pub(in crate::http) fn abandon_founding(
     context: Context,
     request: ApiRequest,

@@ -17,7 +17,8 @@ use crate::http::request::ApiRequest;
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;
 
-/// Pairs of name and value. Names may repeat; pprof sums their values.
+/// A profile's samples: the name of a thread or memory mapping, and its CPU time or size. Names may
+/// repeat; pprof sums their values.
 type Samples = Vec<Sample>;
 type Sample = (String, u64);
 
@@ -96,7 +97,7 @@ fn threads() -> io::Result<BTreeMap<std::ffi::OsString, Sample>> {
     Ok(threads.collect())
 }
 
-/// The resident bytes of each mapping in `smaps`.
+/// Parses the text of `/proc/self/smaps` into the resident bytes of each memory mapping.
 fn resident(smaps: &str) -> Samples {
     let (mut samples, mut mapping) = (Samples::new(), "");
     for line in smaps.lines() {

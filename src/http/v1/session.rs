@@ -58,7 +58,7 @@ pub(in crate::http) fn renew(context: Context, request: ApiRequest) -> Served {
     .boxed()
 }
 
-/// The session in the path; an empty list if there is none.
+/// Returns the session whose id is in the URL path; an empty list if it does not exist.
 pub(in crate::http) fn info(context: Context, request: ApiRequest) -> Served {
     async move {
         // A malformed id becomes the all-zero id, which matches no session.

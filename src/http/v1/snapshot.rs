@@ -24,7 +24,8 @@ use crate::state::{Answer, Command, RestoreStep};
 /// of a KV value, and is small enough not to delay heartbeats.
 const CHUNK_BYTES: usize = 512 * 1024;
 
-/// How long an upload may make no progress. This equals the total timeout for other request bodies.
+/// How long a snapshot upload may stall before it fails. Other request bodies must arrive in full
+/// within the same time.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
@@ -102,7 +103,7 @@ async fn replicate(context: &Context, mut export: Bytes) -> Result<(), Refusal> 
     while !export.is_empty() {
         let chunk = export.split_to(CHUNK_BYTES.min(export.len()));
         if let Err(refusal) = step(RestoreStep::Chunk(chunk)).await {
-            // If this fails too, the next restore discards the upload.
+            // If the abort fails too, the next restore discards the chunks written so far.
             drop(step(RestoreStep::Abort).await);
             return Err(refusal.with_prefix("nothing was restored"));
         }

@@ -21,7 +21,7 @@ const MESH_KINDS: [&str; 5] = [
     "terminating-gateway",
 ];
 
-/// The numbers for one datacenter, in Consul's format.
+/// The node and service counts of one datacenter, in Consul's format.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct UsageJson {

@@ -12,8 +12,9 @@ use crate::http::reply::{Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
-/// How often a blocking request polls the report. Polling is needed because a hung main loop sends
-/// no change notification. The interval equals the time after which the loop is considered hung.
+/// How often a blocking request polls the agent's readiness report. Polling is needed because a
+/// hung main loop sends no change notification. The interval equals the time after which the loop
+/// is considered hung.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,

@@ -1,4 +1,4 @@
-//! One attempt of one source: resolve, join, and handle the result.
+//! One attempt to join through one source: look up its addresses, join them, handle the result.
 
 use std::collections::BTreeSet;
 
@@ -73,8 +73,8 @@ impl Engine {
         self.forget_unlisted();
     }
 
-    /// How many refreshes a lookup result stays valid for. Zero for a partial result, because the
-    /// missing part has no TTL.
+    /// How many periodic refreshes a lookup result stays valid for. Zero for a partial result,
+    /// because the missing part has no TTL.
     fn refreshes_of(&self, found: &Found) -> u32 {
         let fresh_for = found.fresh_for.filter(|_| found.complete);
         fresh_for.map_or(0, |time| backoff::refreshes_within(&self.policy, time))
@@ -185,7 +185,8 @@ impl Engine {
     /// Schedules the source's next attempt, unless the agent has joined and knows a leader.
     fn schedule_retry(&mut self, id: SourceId, attempt: u32, retry: Retry, actions: &mut Actions) {
         let is_joined_with_leader = self.is_joined_with_leader();
-        // Avoid fast retries while `retry_max` applies, because they would use it up too quickly.
+        // While `retry_max` limits the attempts, avoid the fast retries that speed up a bootstrap.
+        // They would reach the limit too soon.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
         let policy = self.policy.clone();
         let Some(source) = self.source_mut(id) else {

@@ -1,6 +1,7 @@
-//! The state machine: one entry point, which handles every pair of phase and event explicitly.
+//! The retry-join state machine. Its entry point handles every pair of phase and event explicitly.
 //!
-//! `round` begins and ends rounds over the sources, `attempt` moves one source through an attempt.
+//! The `round` module begins and ends rounds of lookups across the join sources. The `attempt`
+//! module takes a single source through one lookup and join.
 
 mod attempt;
 mod round;
@@ -18,22 +19,23 @@ pub struct Engine {
     phase: Phase,
     sources: Vec<Source>,
     contacts: Contacts,
-    /// Another member is alive, or a join succeeded and this agent has not been isolated since.
+    /// Whether this agent is in contact with others. Set when a join succeeds or gossip sees
+    /// another live member. Cleared when gossip sees no other live member any more.
     is_joined: bool,
     /// `is_joined` was true at some time.
     was_joined: bool,
     is_leader_known: bool,
     /// The token of the last refresh.
     last_refresh: Token,
-    /// The source index at which the next refresh starts, so that API sources are queried
-    /// round-robin.
+    /// The index in `sources` at which the next periodic refresh starts, so that the join sources
+    /// that call an API take turns.
     turn: usize,
 }
 
 /// What the engine as a whole is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Phase {
-    /// Not started yet. Events only update what the engine knows.
+    /// The engine has not started. It notes changes of leader and membership, but does no lookups.
     New,
     /// Looking for other agents, or for a leader.
     Seeking,
@@ -97,8 +99,9 @@ impl Engine {
         &self.sources
     }
 
-    /// Why the agent is still searching; `None` if the engine is idle or stopped. If several
-    /// sources failed, returns the first source's reason; see [`Engine::sources`] for the others.
+    /// Why the agent is still searching for a cluster; `None` if the engine is idle or stopped. If
+    /// several join sources failed, returns why the first did; see [`Engine::sources`] for the
+    /// others.
     pub fn reason(&self) -> Option<Reason> {
         match self.phase {
             Phase::Resting { .. } | Phase::Stopped(_) => return None,
@@ -119,7 +122,7 @@ impl Engine {
         Some(failure.unwrap_or(Reason::Looking))
     }
 
-    /// The addresses that each source has listed so far, and which of them were reached.
+    /// The addresses that each join source has listed so far, and which of them were reached.
     pub fn evidence(&self) -> Vec<Evidence> {
         let numbered = (0..=u16::MAX).zip(&self.sources);
         numbered

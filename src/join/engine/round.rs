@@ -1,5 +1,5 @@
-//! Starts rounds, either over all sources or over those that are due, and decides when a round is
-//! over.
+//! Starts and ends rounds of lookups. A round queries all join sources, or only those that are due,
+//! and retries until the agent has joined and knows a leader, or gives up.
 
 use super::super::{
     Action, Actions, Activity, Cost, Ended, Notice, Outcome, Source, SourceId, Waker, backoff,
@@ -7,22 +7,23 @@ use super::super::{
 use super::{Engine, Phase};
 
 impl Engine {
-    /// Starts a round over all sources. Attempts in progress continue.
+    /// Starts a round of lookups on all join sources. Attempts in progress continue.
     pub(super) fn wake(&mut self, waker: Waker, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(waker)));
         self.begin_all(actions);
     }
 
-    /// Starts every source that has no attempt in progress.
+    /// Starts a lookup on every join source, unless it is mid-attempt or misconfigured.
     pub(super) fn begin_all(&mut self, actions: &mut Actions) {
         for index in 0..self.sources.len() {
             self.begin(index, actions);
         }
     }
 
-    /// Starts a round over the sources whose last result may have expired. API sources take turns,
-    /// so a healthy agent queries only one of them per refresh.
+    /// Runs the periodic refresh: queries the join sources whose last result may have expired.
+    /// Sources that call an API take turns, so a healthy agent queries only one of them per
+    /// refresh.
     pub(super) fn refresh(&mut self, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));
@@ -46,7 +47,7 @@ impl Engine {
         }
     }
 
-    /// Queries a source whose content changed, unless it has an attempt in progress or is
+    /// Queries a join source whose content changed, unless it has an attempt in progress or is
     /// misconfigured.
     pub(super) fn on_changed(&mut self, id: SourceId, actions: &mut Actions) {
         let index = usize::from(id.0);
@@ -82,7 +83,7 @@ impl Engine {
         }
     }
 
-    /// Whether the engine has nothing left to look for.
+    /// Whether the agent has joined others and knows a leader, so that it can stop searching.
     pub(super) const fn is_joined_with_leader(&self) -> bool {
         self.is_joined && self.is_leader_known
     }
@@ -95,8 +96,8 @@ impl Engine {
         !self.was_joined && self.policy.retry_max.is_some() && has_sources && are_ended
     }
 
-    /// Records a join. After the first join `retry_max` no longer applies, so exhausted sources
-    /// restart.
+    /// Marks this agent as joined. `retry_max` applies only until the first join, so join sources
+    /// that ran out of attempts are restarted.
     pub(super) fn note_joined(&mut self, actions: &mut Actions) {
         self.is_joined = true;
         if std::mem::replace(&mut self.was_joined, true) {

@@ -18,7 +18,7 @@ use super::files::{self, Contents, LogFile};
 use super::mark::{Mark, Position};
 use crate::types::RaftId;
 
-/// The temporary file used to rewrite the last file.
+/// The name of the temporary file through which the last log file is atomically rewritten.
 const TEMP_FILE: &str = "tail.tmp";
 
 /// The last log file, with its raw bytes and a summary of its records.
@@ -39,7 +39,7 @@ struct Examined {
 /// Validates a log without modifying it. The log must not be open.
 ///
 /// # Errors
-/// As [`prepare`], except that the owner is not checked.
+/// As [`prepare`], except that a log written by another raft node is not an error.
 pub(super) fn check(dir: &Path) -> Result<(), LogError> {
     examine(dir, None).map(drop)
 }
@@ -128,7 +128,8 @@ fn shortened(dir: &Path, end: Position, mark: Position) -> LogError {
     }
 }
 
-/// Checks that each file ends where the next begins and, if `own` is given, belongs to that node.
+/// Checks that each log file ends where the next begins. If `own` is given, also checks that the
+/// files were written by that raft node.
 fn check_chain(
     dir: &Path,
     before: &[LogFile],
@@ -181,7 +182,7 @@ fn check_damage(file: &LogFile, contents: &Contents) -> Result<(), LogError> {
     }
 }
 
-/// Locates the corruption after the log library has refused to open the log.
+/// Locates the corruption after the `raft-log` crate has refused to open the log.
 pub(super) fn find_damage(dir: &Path) -> Option<LogError> {
     files::list(dir).ok()?.iter().find_map(|file| {
         let contents = files::read(&fs::read(&file.path).ok()?);

@@ -1,7 +1,7 @@
 //! The on-disk encoding of votes, log ids and entries.
 //!
-//! The log library frames and checksums each record. But when a record extends past the end of the
-//! file, it cannot tell a torn write from a corrupt length, and truncates in both cases. So the
+//! The `raft-log` crate frames and checksums each record. But when a record extends past the end of
+//! the file, it cannot tell a torn write from a corrupt length, and truncates in both cases. So the
 //! length is written twice, the second time inverted. A mismatch is reported as corruption when the
 //! log is opened, instead of losing entries.
 
@@ -30,7 +30,8 @@ pub(super) struct Owner(pub(super) RaftId);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd)]
 pub(super) struct StoredVote(pub(super) Vote);
 
-/// An entry's payload on disk: its length, the length inverted, and the payload in postcard.
+/// An entry's payload on disk: its length, the bitwise complement of the length (to detect
+/// corruption), and the postcard-encoded payload.
 #[derive(Debug, Clone)]
 pub(super) struct StoredPayload(pub(super) Payload);
 

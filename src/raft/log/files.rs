@@ -84,7 +84,7 @@ pub(super) struct Damage {
 }
 
 impl Damage {
-    /// Converts this to an error that names the file.
+    /// Converts this description of an unreadable record to an error that names its file.
     pub(super) fn in_file(&self, path: &Path) -> LogError {
         LogError::Damaged {
             file: path.to_owned(),
@@ -94,8 +94,8 @@ impl Damage {
     }
 }
 
-/// Describes a bad record for an operator. The library's own messages list function names and
-/// checksums, which do not help.
+/// Describes a bad record for an operator. The `raft-log` crate's own messages list function names
+/// and checksums, which do not help.
 fn describe(error: &io::Error) -> &'static str {
     if error.to_string().contains("checksum") {
         "the checksum of the record does not match"

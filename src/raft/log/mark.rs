@@ -18,7 +18,7 @@ use super::super::type_config::LogId;
 
 const FILE: &str = "synced";
 const LEN: usize = 48;
-/// The same permissions as the other files in the data directory.
+/// The file's permissions: owner only, like the other files in the data directory.
 const MODE: u32 = 0o600;
 
 /// A position in the log.
@@ -38,7 +38,7 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// The path of the sync mark file in a log directory.
+    /// The path of the file that records how much of the log in `dir` has been synced.
     pub(super) fn path(dir: &Path) -> PathBuf {
         dir.join(FILE)
     }
@@ -58,7 +58,7 @@ impl Mark {
         Ok(point)
     }
 
-    /// Opens or creates the sync mark file, writes `point` to it and syncs it.
+    /// Opens or creates the file that records the log's synced position, writes `point` and syncs.
     pub(super) fn open(dir: &Path, point: Position) -> io::Result<Self> {
         let path = Self::path(dir);
         let file = OpenOptions::new()

@@ -26,7 +26,8 @@ pub(in crate::raft) struct Scan {
     pub(in crate::raft) owner: Option<RaftId>,
     /// The last vote.
     pub(in crate::raft) vote: Option<Vote>,
-    /// The recorded commit position. It is not synced, so later entries may be committed too.
+    /// The last entry recorded as committed. That record is written without an fsync, so later
+    /// entries may be committed too.
     pub(in crate::raft) committed: Option<LogId>,
     /// The last entry that was purged.
     pub(in crate::raft) purged: Option<LogId>,
@@ -139,8 +140,8 @@ impl Scan {
     }
 }
 
-/// Visits every record of every file with its number. Avoids the log library's reader, which
-/// creates a lock file and so fails on a read-only file system.
+/// Visits every record of every log file, along with its number in that file. Avoids the `raft-log`
+/// crate's reader, which creates a lock file and so fails on a read-only file system.
 fn walk(
     dir: &Path,
     mut visit: impl FnMut(&LogFile, u64, Result<Record, Damage>) -> Result<(), LogError>,

@@ -1,4 +1,4 @@
-//! The type parameters of the log library, and how the result of a write is reported.
+//! The type parameters of the `raft-log` crate, and how the result of a write is reported.
 //!
 //! The library writes on its own thread, which exits at the first failed write or fsync. A later
 //! fsync cannot recover the data that a failed fsync lost, so nothing more is written. The first
@@ -67,7 +67,7 @@ impl Writes {
         self.failure.send_if_modified(|first| {
             let is_first = first.is_none();
             first.get_or_insert_with(|| {
-                // If the files cannot be listed, name the directory instead.
+                // The error names the newest log file, or the directory if listing it fails.
                 let file = files::newest(&self.dir).unwrap_or_else(|_| self.dir.clone());
                 let hint = remedy(error);
                 format!(

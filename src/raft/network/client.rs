@@ -108,7 +108,8 @@ impl Client {
     /// Probes a silent leader. Returns `true` if the request fails or the node reports that it is
     /// no longer the leader. Returns `false` on a timeout, because the leader may just be slow.
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
-        // No node votes for a candidate with an empty log, so this probe has no side effects.
+        // Probe with a pre-vote request that claims an empty log. No node votes for such a
+        // candidate, so the probe has no side effects.
         let question = VoteRequest::new(Vote::new(0, self.own), None);
         let asked = self.send(RPCTypes::Vote, Request::PreVote(question), deadline);
         match asked.await {

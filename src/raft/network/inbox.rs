@@ -120,9 +120,10 @@ impl Inbox {
         encode(&reply).map_err(malformed)
     }
 
-    /// Waits until this node may vote. Two kinds of request cannot violate a lease and skip the
-    /// wait: a candidate with an empty log gets no vote anyway, and in a leadership transfer the
-    /// leader has already given up its lease.
+    /// Delays a vote request after a restart, until the previous leader's read lease has expired.
+    /// Two kinds of request cannot violate that lease and skip the wait. A candidate with an empty
+    /// log gets no vote anyway. In a leadership transfer, the leader has already given up its
+    /// lease.
     async fn await_vote(&self, rpc: &VoteRequest<TypeConfig>) {
         if rpc.last_log_id.is_some() && !rpc.leadership_transfer {
             sleep_until(self.votes_from).await;
@@ -173,7 +174,7 @@ impl Inbox {
     }
 
     fn assembly(&self) -> MutexGuard<'_, Assembly> {
-        // A panic leaves the assembly empty or intact, so a poisoned lock is safe to use.
+        // A panic leaves the snapshot buffer empty or intact, so a poisoned lock is safe to use.
         self.assembly.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -47,7 +47,7 @@ pub enum TransportError {
     #[error("peer did not answer in time")]
     TimedOut,
     /// The peer rejected the message: it belongs to another cluster, has a different raft id, or
-    /// refuses to take part in this bootstrap.
+    /// refuses to take part in the sender's attempt to bootstrap a cluster.
     #[error("peer refused the message: {reason}")]
     Refused {
         /// The reason that the peer gave.

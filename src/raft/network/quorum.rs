@@ -16,8 +16,8 @@ use super::super::config::Timers;
 use super::super::lease;
 use super::super::status::Metrics;
 
-/// Tracks quorum contact through openraft's metrics. They are set later, because the network is
-/// created before openraft.
+/// Tracks whether this node, as leader, still hears from a quorum. It reads openraft's metrics,
+/// which `follow` supplies later, because the network is created before openraft.
 pub(in crate::raft) struct Quorum {
     timers: Timers,
     metrics: OnceLock<Metrics>,

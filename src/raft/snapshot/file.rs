@@ -26,14 +26,14 @@ use super::{SnapshotError, io_error, sync_dir};
 use crate::state::{Autopilot, Removals, State, Tables};
 
 const MAGIC: &[u8; 6] = b"QRSNAP";
-/// The format without removed servers and without autopilot's settings.
+/// The original snapshot format, which stores neither removed servers nor autopilot's settings.
 const VERSION: u16 = 1;
-/// The format with the removed servers after the state.
+/// The snapshot format that appends the list of servers removed from the cluster.
 const VERSION_REMOVALS: u16 = 2;
-/// The format with the removed servers and autopilot's settings after the state.
+/// The snapshot format that appends the list of removed servers and autopilot's settings.
 const VERSION_AUTOPILOT: u16 = 3;
-/// The format with the removed servers, autopilot's settings, and the tables of services, checks,
-/// sessions and locks after the state.
+/// The snapshot format that appends the list of removed servers, autopilot's settings, and the
+/// tables of services, checks, sessions and locks.
 const VERSION_TABLES: u16 = 4;
 const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";
