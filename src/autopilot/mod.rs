@@ -117,7 +117,7 @@ pub enum Cause {
     Left,
     /// Another raft node has the server's name: its disk was wiped or its machine replaced.
     Replaced,
-    /// The server is dead, and replaced or not needed. It may rejoin later.
+    /// The server is dead, and either has a replacement or is surplus. It may rejoin later.
     Dead,
     /// An operator removed the server.
     Removed,

@@ -41,7 +41,8 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
         } else {
             cause_of_removal(view, peer)?
         };
-        // Servers that leave at the same time can commit each other's removal while they still run.
+        // When removing a server that left, count other leaving voters as alive while they respond.
+        // Servers that leave together can then commit each other's removal.
         let may_go = match cause {
             Cause::Left => {
                 keeps_quorum_counting(view, peer, |rest| is_leaving_but_responsive(view, rest))

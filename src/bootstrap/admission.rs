@@ -23,7 +23,8 @@ pub struct Speech {
 pub enum Admission {
     /// Deliver the message.
     Open,
-    /// Write and sync this ledger, then deliver the message.
+    /// This server joins the sender's cluster: write and sync this new bootstrap state, then
+    /// deliver the message.
     Adopt(Ledger),
     /// Reject the message.
     Shut(Shut),
@@ -41,7 +42,8 @@ pub enum Shut {
     /// This server is taking part in a bootstrap proposal that the message does not belong to.
     #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
-    /// This member has refused the proposal (rule 9).
+    /// This server has refused the attempt to bootstrap the sender's cluster (rule 9 of
+    /// `src/docs/one-cluster.md`).
     #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
     /// The sender's cluster is not known to have committed yet, and this server has not promised to
@@ -55,9 +57,9 @@ pub enum Shut {
 
 /// Decides whether an incoming raft message may be delivered.
 ///
-/// A proposed member that has promised accepts the proposal's messages (rule 8). Other servers,
-/// including a member that has refused the proposal (rule 9), accept them only after the cluster
-/// has committed its first entry.
+/// A proposed member that has promised accepts the proposal's messages (rule 8 of
+/// `src/docs/one-cluster.md`). Other servers, including a member that has refused the proposal
+/// (rule 9), accept them only after the cluster has committed its first entry.
 pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,
@@ -91,8 +93,8 @@ pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admiss
     }
 }
 
-/// A server with no cluster and no promise joins the sender's cluster, provided that the cluster
-/// has committed and the server knows of no other cluster.
+/// Handles a raft message on a server that is in no cluster and no bootstrap attempt. The server
+/// joins the sender's cluster if that cluster has committed an entry and no other cluster is known.
 fn blank(ledger: &Ledger, speech: Speech) -> Admission {
     let other = ledger
         .heard()

@@ -8,7 +8,7 @@ use super::{
     Answer, Ballot, Expectation, Fate, Ledger, Message, No, Proposal, Raft, Says, Seat, View,
 };
 
-/// The result of handling a message. The driver must sync the new [`Ledger`] to disk **before** it
+/// The result of handling a message. The caller must sync the new [`Ledger`] to disk **before** it
 /// sends the response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Step {
@@ -42,8 +42,8 @@ pub fn answer(view: &View, message: &Message) -> Step {
     Step { write, answer }
 }
 
-/// Handles `Prepare`: promises to support the proposal, or declines with a reason. A server holds
-/// at most one promise at a time (rule 7).
+/// Handles `Prepare`: promises to support the bootstrap proposal, or declines with a reason. A
+/// server holds at most one promise at a time (rule 7 of `src/docs/one-cluster.md`).
 fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
     let cluster = proposal.cluster;
     let yes = Says::Yes {
@@ -65,7 +65,7 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
     }
 }
 
-/// Returns the first reason to decline the proposal, if any.
+/// Returns the first reason to decline the bootstrap proposal, if any.
 fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     if !proposal.is_sound() {
         return Some(No::Malformed);
@@ -135,8 +135,9 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
         .is_some_and(|(proposer, peer)| peer.server.raft_id == proposer.raft_id)
 }
 
-/// Rule 9: reports what this server knows about a proposal. A proposed member that has not promised
-/// records that it never will. That ends the proposal, which needs every member's promise.
+/// Reports what this server knows about a bootstrap proposal (rule 9 of `src/docs/one-cluster.md`).
+/// If this server is a proposed member and has not promised its support, it records that it never
+/// will. That ends the proposal, which needs every member's promise.
 fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     let ledger = &view.ledger;
     match ledger.seat() {
@@ -163,9 +164,9 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     }
 }
 
-/// Whether this server may abort a proposal by declaring that it will never promise. The server
-/// must be a proposed member other than the proposer, must not have lost its [`Ledger`], and must
-/// not have committed a bootstrap in raft.
+/// Whether this server may abort a bootstrap proposal by declaring that it will never support it.
+/// The server must be a proposed member other than the proposer. It must also still have its
+/// [`Ledger`], and its raft node must not have committed a new cluster's first entry.
 fn may_abort(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
     let has_founded =
@@ -177,8 +178,8 @@ fn may_abort(view: &View, proposal: &Proposal) -> bool {
         && !has_founded
 }
 
-/// Handles `Over`: releases this server from an aborted proposal, unless raft has already committed
-/// the proposal (rules 8 and 9).
+/// Handles `Over`: releases this server from an aborted bootstrap proposal, unless raft has already
+/// committed the proposal (rules 8 and 9 of `src/docs/one-cluster.md`).
 fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     let bound = view.ledger.bound()?;
     let is_concerned =

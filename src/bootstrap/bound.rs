@@ -15,11 +15,11 @@ use crate::types::{NodeName, RaftId};
 
 use super::{Change, Decision, Fate, Proposal, Question, Raft, Seat, View, Waiting};
 
-/// One way to resolve a proposal; `None` if it does not apply.
+/// One way to resolve a bootstrap proposal; `None` if it does not apply.
 type Rule = fn(&Case<'_>) -> Option<Decision>;
 
-/// Returns the next step for a server that has made or promised an unresolved proposal, and `None`
-/// for any other server.
+/// Returns the next step for a server that has made or promised an unresolved bootstrap proposal,
+/// and `None` for any other server.
 pub(super) fn decide(view: &View) -> Option<Decision> {
     let (proposal, is_promise, has_refused) = match view.ledger.seat() {
         Seat::Promised { proposal, refused } => (proposal, true, *refused),
@@ -40,11 +40,12 @@ pub(super) fn decide(view: &View) -> Option<Decision> {
     Some(decision.unwrap_or_else(|| case.wait()))
 }
 
-/// The unresolved proposal and this server's part in it: the input of each rule below.
+/// The unresolved bootstrap proposal and this server's part in it: the input of each rule below.
 struct Case<'a> {
     view: &'a View,
     proposal: &'a Proposal,
-    /// True if the server has only promised; false once it has admitted raft messages.
+    /// True if this server has promised to support the proposed cluster but has not started raft
+    /// for it.
     is_promise: bool,
     has_refused: bool,
 }
@@ -58,8 +59,8 @@ fn committed(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Releases this server from the proposal if a member reports that it can never commit, or so many
-/// members have refused it that no quorum remains.
+/// Releases this server from the bootstrap proposal if a member reports that it can never commit,
+/// or so many members have refused it that no quorum remains.
 fn dead(case: &Case<'_>) -> Option<Decision> {
     let refusals = case.count(Fate::Refused) + usize::from(case.has_refused);
     let is_dead = case.count(Fate::Dead) > 0 || refusals >= case.proposal.blocking();
@@ -69,8 +70,9 @@ fn dead(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Withdraws this server's refusal once the proposal has committed or a quorum of members has
-/// admitted raft messages. From then on the refusal would only keep this server out.
+/// Withdraws this server's refusal of a bootstrap proposal once the new cluster has committed, or a
+/// quorum of its members has accepted raft messages. The refusal can then no longer abort the
+/// proposal, and would only keep this server out of the cluster.
 fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     if !case.has_refused {
         return None;
@@ -83,13 +85,13 @@ fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// The proposal committed without this server, which now joins like any late server.
+/// If the proposed cluster formed without this server, joins it like any existing cluster.
 fn join(case: &Case<'_>) -> Option<Decision> {
     (case.is_promise && case.has_committed()).then_some(Decision::Join(case.proposal.cluster))
 }
 
-/// Queries the other members for the proposal's status, but only once the proposal is overdue. A
-/// query that reached a member before the proposer's `Prepare` would abort the proposal.
+/// Queries the other members for the bootstrap proposal's status, but only once the proposal is
+/// overdue. A query that reached a member before the proposer's `Prepare` would abort the proposal.
 fn ask(case: &Case<'_>) -> Option<Decision> {
     if !case.view.is_overdue {
         return Some(Decision::Wait(in_progress(case.proposal)));
@@ -122,8 +124,8 @@ impl Case<'_> {
         self.view.own.server.raft_id
     }
 
-    /// The other members and the proposal status that each reported: `None` if not queried yet,
-    /// `Some(None)` if the member did not respond.
+    /// The other members and the bootstrap proposal status that each reported: `None` if not
+    /// queried yet, `Some(None)` if the member did not respond.
     fn others(&self) -> impl Iterator<Item = (&super::Server, Option<Option<Fate>>)> {
         self.proposal
             .others(self.own())
@@ -136,8 +138,9 @@ impl Case<'_> {
             .count()
     }
 
-    /// How many other members have started raft for the proposal. The proposer always starts first,
-    /// so it is counted as soon as any member has started, even if it does not respond.
+    /// How many other members have started raft for the bootstrap proposal. The proposer always
+    /// starts first, so it is counted as soon as any member has started, even if it does not
+    /// respond.
     fn founding(&self) -> usize {
         let proposer = self.proposal.ballot.proposer;
         let told = self
@@ -155,8 +158,8 @@ impl Case<'_> {
         self.count(Fate::Committed) > 0 || self.view.clusters().contains_key(&self.proposal.cluster)
     }
 
-    /// Whether the proposer failed to respond to a query, or no longer knows the proposal because
-    /// it lost its data.
+    /// Whether the proposer failed to respond to a query, or no longer knows the bootstrap proposal
+    /// because it lost its data.
     fn is_proposer_silent(&self) -> bool {
         let proposer = self.proposal.ballot.proposer;
         matches!(

@@ -13,27 +13,29 @@ use super::{
     Contact, Expectation, Ledger, Proposal, Raft, Seat, Server, Standing, View, Waiting, bound,
 };
 
-/// What to do next. The driver must handle every variant.
+/// A server's next bootstrap step. The caller of `decide` must handle every variant.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Decision {
-    /// Write this ledger and sync it to disk, then call [`decide`] again.
+    /// Write this bootstrap state and sync it to disk, then call [`decide`] again.
     Write {
         /// The bootstrap state to persist.
         ledger: Ledger,
         /// What has changed.
         change: Change,
     },
-    /// Delete the raft state left by the aborted proposal for this cluster, then write
+    /// Delete the raft state left by the aborted attempt to bootstrap this cluster, then write
     /// [`Ledger::wiped`].
     Wipe(ClusterId),
-    /// Call raft's `initialize` with exactly these members (rule 8). The intent is already on disk,
-    /// so the same decision is returned again after a crash.
+    /// Call raft's `initialize` with exactly these members (rule 8 of `src/docs/one-cluster.md`).
+    /// The intent is already on disk, so the same decision is returned again after a crash.
     Initialize(Proposal),
     /// Query these servers, then decide again with their responses.
     Ask(Vec<Question>),
-    /// Generate a cluster id and begin a [`Tally`](super::Tally) with this draft (rule 6).
+    /// Propose a new cluster: generate its id, and begin a [`Tally`](super::Tally) with this draft
+    /// to count the responses (rule 6 of `src/docs/one-cluster.md`).
     Propose(Draft),
-    /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1).
+    /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1 of
+    /// `src/docs/one-cluster.md`).
     Join(ClusterId),
     /// The bootstrap is complete: run as a member of this cluster.
     Serve(ClusterId),
@@ -44,16 +46,19 @@ pub enum Decision {
 /// The state change that a [`Decision::Write`] persists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// This server learned that another server already belongs to this cluster (rule 1).
+    /// This server learned that another server already belongs to this cluster (rule 1 of
+    /// `src/docs/one-cluster.md`).
     Heard(ClusterId),
     /// This cluster has committed its first entry.
     Committed(ClusterId),
-    /// This member refuses the proposal, because the proposer does not respond (rule 9).
+    /// This server refuses the attempt to bootstrap this cluster, because the proposer does not
+    /// respond (rule 9 of `src/docs/one-cluster.md`).
     Refused(ClusterId),
-    /// This member withdraws its refusal, because refusals can no longer abort the proposal
-    /// (rule 9).
+    /// This server withdraws its refusal to bootstrap this cluster, because refusals can no longer
+    /// abort the attempt (rule 9 of `src/docs/one-cluster.md`).
     Lifted(ClusterId),
-    /// The proposal for this cluster can never commit (rule 9).
+    /// The attempt to bootstrap this cluster can never succeed, so this server is released from it
+    /// (rule 9 of `src/docs/one-cluster.md`).
     Released(ClusterId),
 }
 
@@ -66,13 +71,14 @@ pub struct Question {
     pub about: Option<Proposal>,
 }
 
-/// A proposal without its cluster id. The id is random, so the driver has to generate it.
+/// A proposal for a new cluster, without the cluster id. The caller generates the random id,
+/// because this module is deterministic.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Draft {
     /// The members, this server among them, in ascending order of node id.
     pub members: Vec<Server>,
-    /// The servers to send `Prepare` to: all other [blank](Standing::Blank) servers, whether they
-    /// are proposed as members or not.
+    /// The servers to send `Prepare` to, whether proposed as members or not: all other servers that
+    /// are [blank](Standing::Blank) (in no cluster or bootstrap attempt).
     pub ask: Vec<Server>,
 }
 
@@ -109,9 +115,9 @@ fn lost(view: &View) -> Option<Decision> {
         .then_some(Decision::Wait(Waiting::LedgerLost))
 }
 
-/// Rule 1: records on disk that a cluster exists, once one of its own members has reported it. A
-/// report from a non-member is not persisted and counts only while it is current, because a
-/// persisted report could never be withdrawn.
+/// Rule 1 of `src/docs/one-cluster.md`: records on disk that a cluster exists, once one of its own
+/// members has reported it. A report from a non-member is not persisted and counts only while it is
+/// current, because a persisted report could never be withdrawn.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -123,8 +129,9 @@ fn remember(view: &View) -> Option<Decision> {
         })
 }
 
-/// Resumes what the persisted state requires: serving as a member, wiping an aborted proposal's
-/// raft state, or initialising raft as the proposer (rules 8 and 9).
+/// Resumes what the persisted state requires: serving as a member, wiping an aborted bootstrap
+/// proposal's raft state, or initialising raft as the proposer (rules 8 and 9 of
+/// `src/docs/one-cluster.md`).
 fn resume(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
@@ -138,7 +145,8 @@ fn resume(view: &View) -> Option<Decision> {
     }
 }
 
-/// Rule 1: if one cluster is known, join it. If several are known, join none.
+/// Rule 1 of `src/docs/one-cluster.md`: if one cluster is known, join it. If several are known,
+/// join none.
 fn join(view: &View) -> Option<Decision> {
     let clusters: Vec<ClusterId> = view.clusters().into_keys().collect();
     match clusters.as_slice() {
@@ -148,15 +156,15 @@ fn join(view: &View) -> Option<Decision> {
     }
 }
 
-/// Rule 3: a server without `bootstrap_expect` or `-bootstrap` never proposes, but another server
-/// may include it as a member.
+/// Rule 3 of `src/docs/one-cluster.md`: a server without `bootstrap_expect` or `-bootstrap` never
+/// proposes, but another server may include it as a member.
 fn not_asked(view: &View) -> Option<Decision> {
     let is_set = view.own.expectation.is_set();
     (!is_set).then_some(Decision::Wait(Waiting::NotAsked))
 }
 
-/// Queries each live server whose state is unknown or stale. A server counts as
-/// [blank](Standing::Blank) only if it reports that state itself.
+/// Queries each live server whose bootstrap state is unknown or stale. A server counts as
+/// [free to bootstrap](Standing::Blank) only if it reports that state itself.
 fn ask(view: &View) -> Option<Decision> {
     let unasked: Vec<Question> = view
         .alive()
@@ -169,8 +177,9 @@ fn ask(view: &View) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// Rule 3: waits while servers have different `bootstrap_expect` values. As in Consul, a peer with
-/// `-bootstrap` conflicts with every value. That peer itself skips this check (rule 10).
+/// Rule 3 of `src/docs/one-cluster.md`: waits while servers have different `bootstrap_expect`
+/// values. As in Consul, a peer with `-bootstrap` conflicts with every value. That peer itself
+/// skips this check (rule 10).
 fn mismatch(view: &View) -> Option<Decision> {
     let own = view.own.expectation;
     if own == Expectation::Alone {
@@ -184,7 +193,8 @@ fn mismatch(view: &View) -> Option<Decision> {
     (!others.is_empty()).then_some(Decision::Wait(Waiting::Mismatch { own, others }))
 }
 
-/// Rule 4: waits while a live server does not report its state, because it may be in a cluster.
+/// Rule 4 of `src/docs/one-cluster.md`: waits while a live server does not report its state,
+/// because it may be in a cluster.
 fn silent(view: &View) -> Option<Decision> {
     let silent: Vec<NodeName> = view
         .alive()
@@ -210,7 +220,8 @@ fn in_progress(view: &View) -> Option<Decision> {
     })
 }
 
-/// Rule 2: waits until at least `bootstrap_expect` servers are available as initial members.
+/// Rule 2 of `src/docs/one-cluster.md`: waits until at least `bootstrap_expect` servers are
+/// available as initial members.
 fn too_few(view: &View) -> Option<Decision> {
     let Expectation::Servers(expect) = view.own.expectation else {
         return None;
@@ -220,8 +231,9 @@ fn too_few(view: &View) -> Option<Decision> {
     (!is_enough).then_some(Decision::Wait(Waiting::Servers { here, expect }))
 }
 
-/// Rule 5: waits until more than half of all servers that may exist have reported that they are
-/// [blank](Standing::Blank). With [`Safety::Strict`](super::Safety::Strict), all of them must have.
+/// Rule 5 of `src/docs/one-cluster.md`: waits until more than half of all servers that may exist
+/// have reported that they are [free to bootstrap](Standing::Blank). With
+/// [`Safety::Strict`](super::Safety::Strict), all of them must have.
 fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
@@ -239,8 +251,8 @@ fn too_few_blank(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Rule 6: among the servers with `bootstrap_expect`, the smallest node id proposes and the others
-/// wait.
+/// Rule 6 of `src/docs/one-cluster.md`: among the servers with `bootstrap_expect`, the smallest
+/// node id proposes and the others wait.
 fn stand_by(view: &View) -> Option<Decision> {
     let proposer = with_same_setting(view).into_iter().next()?;
     (proposer != &view.own.server).then(|| {
@@ -250,9 +262,10 @@ fn stand_by(view: &View) -> Option<Decision> {
     })
 }
 
-/// Drafts a proposal (rule 6, or rule 10 for `-bootstrap`). The members are the first
-/// `bootstrap_expect` servers from `candidates`, so servers with the same view choose the same
-/// members. Promises are requested from all [blank](Standing::Blank) servers, not only the members.
+/// Drafts a proposal (rule 6 of `src/docs/one-cluster.md`, or rule 10 for `-bootstrap`). The
+/// members are the first `bootstrap_expect` servers from `candidates`, so servers with the same
+/// view choose the same members. Promises are requested from all servers that are
+/// [free to bootstrap](Standing::Blank), not only the members.
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
         Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),
@@ -270,9 +283,9 @@ fn propose(view: &View) -> Decision {
     Decision::Propose(Draft { members, ask })
 }
 
-/// The candidates for initial membership, including this server: first the [blank](Standing::Blank)
-/// servers with the same `bootstrap_expect`, then, as in Consul, those without that setting. Each
-/// group is sorted by node id.
+/// The candidates for initial membership: this server and the others that are
+/// [free to bootstrap](Standing::Blank). Those with the same `bootstrap_expect` come first, then,
+/// as in Consul, those without that setting. Each part is sorted by node id.
 fn candidates(view: &View) -> impl Iterator<Item = &Server> {
     let without_setting: BTreeSet<&Server> = view
         .blank()
@@ -282,7 +295,8 @@ fn candidates(view: &View) -> impl Iterator<Item = &Server> {
     with_same_setting(view).into_iter().chain(without_setting)
 }
 
-/// This server and the [blank](Standing::Blank) servers with the same bootstrap setting.
+/// This server, plus the servers that share its bootstrap setting and are
+/// [free to bootstrap](Standing::Blank).
 fn with_same_setting(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()

@@ -20,14 +20,14 @@ const KNOWN_CLUSTERS_MAX: usize = 8;
 /// proposer ids from filling the disk.
 const PROPOSERS_MAX: usize = 1024;
 
-/// A proposer that is not in the gossip member list is recorded only while the ledger holds fewer
-/// proposers than this. Forged proposer ids therefore cause a bounded number of writes and cannot
-/// crowd out real proposers. The value is far above the number of real proposers that ever
-/// disappear from a deployment.
+/// Once the ledger holds this many proposers, it records new ones only if they are in the gossip
+/// member list. Forged proposer ids therefore cause a bounded number of writes and cannot crowd out
+/// real proposers. The value is far above the number of real proposers that ever disappear from a
+/// deployment.
 const UNKNOWN_PROPOSERS_MAX: usize = 64;
 
-/// A server's persistent bootstrap state. The driver writes it atomically and syncs it before
-/// acting on it.
+/// A server's persistent bootstrap state. The agent writes it atomically and syncs it before acting
+/// on it.
 ///
 /// The ledger belongs to one raft id. A server that loses its ledger needs a new raft id, or it
 /// could break a promise that it has forgotten.
@@ -35,10 +35,12 @@ const UNKNOWN_PROPOSERS_MAX: usize = 64;
 pub struct Ledger {
     form: Form,
     seat: Seat,
-    /// Committed clusters reported by their own members (rule 1). Empty once this server is in a
+    /// Existing clusters that this server learned of from their own members. They keep it from
+    /// bootstrapping another (rule 1 of `src/docs/one-cluster.md`). Empty once this server is in a
     /// cluster.
     heard: BTreeSet<ClusterId>,
-    /// For each proposer, the last round that is known to be over. All earlier rounds are over too.
+    /// For each proposing server, the round number of its last bootstrap attempt that is known to
+    /// be aborted. All its earlier rounds are over too.
     over: BTreeMap<RaftId, u64>,
 }
 
@@ -55,26 +57,27 @@ pub enum Seat {
     /// This server is in no cluster and is not taking part in any proposal.
     #[default]
     Blank,
-    /// This server is collecting promises for this proposal (rule 6). A restart aborts it: see
-    /// [`Ledger::restarted`].
+    /// This server is collecting promises for this bootstrap proposal (rule 6 of
+    /// `src/docs/one-cluster.md`). A restart aborts it: see [`Ledger::restarted`].
     Preparing(Proposal),
-    /// This server has promised another server's proposal (rule 7).
+    /// This server has promised to support another server's proposal for a new cluster (rule 7 of
+    /// `src/docs/one-cluster.md`).
     Promised {
-        /// The promised proposal. This server is not necessarily one of its members.
+        /// The promised bootstrap proposal. This server is not necessarily one of its members.
         proposal: Proposal,
-        /// This server refused the proposal because the proposer stopped responding (rule 9), and
-        /// rejects its raft messages until it has committed elsewhere. Only the proposal's members
-        /// can refuse.
+        /// This server refused the bootstrap proposal because the proposer stopped responding
+        /// (rule 9 of `src/docs/one-cluster.md`), and rejects its raft messages until it has
+        /// committed elsewhere. Only the proposal's members can refuse.
         refused: bool,
     },
-    /// Raft has started for this proposal, but is not known to have committed an entry. The
-    /// proposer enters this state before `initialize` (rule 8), other members on the first raft
-    /// message.
+    /// Raft has started for this bootstrap proposal, but is not known to have committed an entry.
+    /// The proposer enters this state before `initialize` (rule 8 of `src/docs/one-cluster.md`),
+    /// other members on the first raft message.
     Founding(Proposal),
-    /// The proposal was aborted after raft had started. Its raft state must be deleted before the
-    /// server does anything else.
+    /// The bootstrap proposal was aborted after raft had started. Its raft state must be deleted
+    /// before the server does anything else.
     Wiping(Proposal),
-    /// The server is in this cluster, which has committed. This state is final.
+    /// The server is in this cluster, which has committed its first entry. This state is final.
     Member(ClusterId),
 }
 
@@ -108,7 +111,7 @@ impl Ledger {
         &self.heard
     }
 
-    /// The unresolved proposal that this server has made or promised, if any.
+    /// The unresolved bootstrap proposal that this server has made or promised, if any.
     pub const fn bound(&self) -> Option<&Proposal> {
         match &self.seat {
             Seat::Preparing(proposal)
@@ -119,8 +122,8 @@ impl Ledger {
         }
     }
 
-    /// Whether the proposal with this ballot is known to be aborted, which implies that the
-    /// proposer's earlier rounds are too.
+    /// Whether the bootstrap proposal with this ballot is known to be aborted, which implies that
+    /// the proposer's earlier rounds are too.
     pub fn is_over(&self, ballot: Ballot) -> bool {
         self.over
             .get(&ballot.proposer)
@@ -141,9 +144,10 @@ impl Ledger {
         }
     }
 
-    /// Returns the updated ledger after a restart, or `None` if nothing changes. A proposal that
-    /// was still collecting promises is aborted, because the responses were held only in memory
-    /// (rule 9). The driver writes the result before it sends any message.
+    /// Returns the updated ledger after a restart, or `None` if nothing changes. A bootstrap
+    /// proposal that was still collecting promises is aborted, because the responses were held only
+    /// in memory (rule 9 of `src/docs/one-cluster.md`). The caller writes the result before it
+    /// sends any message.
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
             Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
@@ -151,7 +155,8 @@ impl Ledger {
         }
     }
 
-    /// Returns the ledger to write once an aborted proposal's raft state has been deleted.
+    /// Returns the ledger to write once an aborted bootstrap proposal's raft state has been
+    /// deleted.
     #[must_use]
     pub fn wiped(&self) -> Self {
         match &self.seat {
@@ -160,8 +165,8 @@ impl Ledger {
         }
     }
 
-    /// Abandons the unresolved proposal at an operator's request. This is safe only if the
-    /// proposal's unreachable members never come back.
+    /// Abandons the unresolved bootstrap proposal at an operator's request. This is safe only if
+    /// the proposal's unreachable members never come back.
     pub fn abandoned(&self) -> Option<Self> {
         match &self.seat {
             Seat::Wiping(_) => None,
@@ -170,7 +175,7 @@ impl Ledger {
     }
 
     /// Moves this server and its data to a new, committed cluster, when an operator recovers from a
-    /// lost majority. The driver also rewrites raft's configuration, and must check that the old
+    /// lost majority. The caller also rewrites raft's configuration, and must check that the old
     /// cluster had committed. Returns `None` if raft has not started on this server: with only a
     /// promise, there is no data to recover.
     pub fn recovered(&self, cluster: ClusterId) -> Option<Self> {
@@ -178,7 +183,9 @@ impl Ledger {
             .map(|_former| self.with_cluster(cluster))
     }
 
-    /// Records a committed cluster (rule 1), unless it is already known or the list is full.
+    /// Records that `cluster` is known to exist already, so that this server does not bootstrap a
+    /// second one (rule 1 of `src/docs/one-cluster.md`). Returns `None` if the cluster is already
+    /// recorded or the list is full.
     pub fn with_heard(&self, cluster: ClusterId) -> Option<Self> {
         let is_news = self.heard.len() < KNOWN_CLUSTERS_MAX && !self.heard.contains(&cluster);
         if !is_news || self.cluster().is_some() {
@@ -189,7 +196,8 @@ impl Ledger {
         Some(next)
     }
 
-    /// Starts a proposal by this server, with the next round number (rule 6).
+    /// Starts a bootstrap proposal by this server, with the next round number (rule 6 of
+    /// `src/docs/one-cluster.md`).
     pub(super) fn with_proposal(
         &self,
         own: RaftId,
@@ -208,7 +216,8 @@ impl Ledger {
         }))
     }
 
-    /// Records a promise (rule 7). Any proposal that the server promised earlier must already be
+    /// Records this server's promise to support a bootstrap proposal (rule 7 of
+    /// `src/docs/one-cluster.md`). Any proposal that the server promised earlier must already be
     /// over.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Promised {
@@ -217,7 +226,8 @@ impl Ledger {
         })
     }
 
-    /// Records or withdraws this server's refusal of the proposal that it promised (rule 9).
+    /// Records or withdraws this server's refusal of the bootstrap proposal that it promised
+    /// (rule 9 of `src/docs/one-cluster.md`).
     pub(super) fn with_refusal(&self, refused: bool) -> Self {
         match &self.seat {
             Seat::Promised { proposal, .. } => self.with_seat(Seat::Promised {
@@ -228,7 +238,8 @@ impl Ledger {
         }
     }
 
-    /// Records that raft may start for a proposal that has not committed yet (rule 8).
+    /// Records that raft may start for a bootstrap proposal that has not committed yet (rule 8 of
+    /// `src/docs/one-cluster.md`).
     pub(super) fn with_founding(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Founding(proposal.clone()))
     }
@@ -240,8 +251,8 @@ impl Ledger {
         next
     }
 
-    /// Records that a proposal and all earlier ones of its proposer are over. If the server was
-    /// bound to any of them it is released, and must next wipe any raft state.
+    /// Records that a bootstrap proposal and all earlier ones of its proposer are aborted. If this
+    /// server was taking part in one of them, it is released, and must next wipe any raft state.
     pub(super) fn with_over(&self, ballot: Ballot) -> Self {
         let mut next = self.clone();
         let round = next.over.entry(ballot.proposer).or_insert(0);
@@ -257,7 +268,8 @@ impl Ledger {
         next
     }
 
-    /// Whether this proposer can be recorded. The limit is higher for proposers that gossip knows.
+    /// Whether the ledger has room to record this proposer's aborted rounds. The size limit is
+    /// higher if the proposer is in the gossip member list (`is_known`).
     pub(super) fn has_room(&self, proposer: RaftId, is_known: bool) -> bool {
         let most = if is_known {
             PROPOSERS_MAX

@@ -14,14 +14,15 @@ use super::{Ballot, Expectation, Proposal};
 pub enum Message {
     /// Asks for the receiver's bootstrap state.
     Ask,
-    /// Queries a member of this proposal for the proposal's status. Sent by servers that are
-    /// waiting for its outcome (rule 9). A member that has not promised records that it never will,
-    /// and responds with [`Fate::Dead`].
+    /// Queries a member of this bootstrap proposal for the proposal's status. Sent by servers that
+    /// are waiting for its outcome (rule 9 of `src/docs/one-cluster.md`). A member that has not
+    /// promised records that it never will, and responds with [`Fate::Dead`].
     AskAbout(Proposal),
-    /// Asks the receiver to promise this proposal, and no other until it ends (rules 6 and 7).
+    /// Asks the receiver for a promise to support this proposal for a new cluster, and no other
+    /// until this one ends (rules 6 and 7 of `src/docs/one-cluster.md`).
     Prepare(Proposal),
-    /// This proposal and all earlier ones of the same proposer are over and can never commit
-    /// (rules 8 and 9).
+    /// This bootstrap proposal and all earlier ones of the same proposer are over and can never
+    /// commit (rules 8 and 9 of `src/docs/one-cluster.md`).
     Over(Ballot),
 }
 
@@ -33,11 +34,11 @@ pub enum Standing {
     /// The server is collecting promises for this cluster. The proposal succeeds or is aborted
     /// within the proposer's timeout.
     Proposing(ClusterId),
-    /// The server has promised the proposal for this cluster.
+    /// The server has promised to support the attempt to bootstrap this cluster.
     Promised(ClusterId),
     /// The server has started raft for this cluster, but knows of no committed entry yet.
     Founding(ClusterId),
-    /// The server is in this cluster, which has committed.
+    /// The server is in this cluster, which has committed its first entry.
     InCluster(ClusterId),
     /// The server is in no cluster, but knows of this cluster and therefore never bootstraps.
     Heard(ClusterId),
@@ -46,21 +47,21 @@ pub enum Standing {
     Lost,
 }
 
-/// The status of a proposal, as far as one server knows.
+/// The status of a bootstrap proposal, as far as one server knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
-    /// This server is not taking part in the proposal and does not know its outcome.
+    /// This server is not taking part in the bootstrap proposal and does not know its outcome.
     Unbound,
-    /// This server has made or promised the proposal and is waiting for its outcome.
+    /// This server has made or promised the bootstrap proposal and is waiting for its outcome.
     Pending,
-    /// This member promised and then refused the proposal, and rejects its raft messages until it
-    /// has committed elsewhere.
+    /// This server promised to support the proposed cluster, but later refused it. It rejects that
+    /// cluster's raft messages until the cluster has committed an entry without it.
     Refused,
-    /// This member has started raft for the proposal.
+    /// This member has started raft for the bootstrap proposal.
     Founding,
-    /// The proposal has committed.
+    /// The bootstrap proposal has committed.
     Committed,
-    /// The proposal can never commit.
+    /// The bootstrap proposal can never commit.
     Dead,
 }
 
@@ -86,7 +87,9 @@ pub enum Says {
     Yes {
         /// The cluster id of the accepted proposal.
         cluster: ClusterId,
-        /// How many servers may exist, as far as this server knows (rule 5).
+        /// The responder's count of the servers that may exist, including unreached join addresses.
+        /// The proposer uses it to work out how many promises it needs (rule 5 of
+        /// `src/docs/one-cluster.md`).
         electorate: u64,
     },
     /// The server declines a `Prepare`.
@@ -98,32 +101,32 @@ pub enum Says {
     },
 }
 
-/// Why a server declines a [`Message::Prepare`] (rule 7).
+/// Why a server declines a [`Message::Prepare`] (rule 7 of `src/docs/one-cluster.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum No {
-    /// The proposal is malformed.
+    /// The bootstrap proposal is malformed.
     #[error("the proposal is malformed")]
     Malformed,
-    /// This proposal, or a later round from the same proposer, was already aborted.
+    /// This bootstrap proposal, or a later round from the same proposer, was already aborted.
     #[error("the proposal is over")]
     Over,
-    /// The server promised this proposal but later refused it, because the proposer stopped
-    /// responding.
+    /// The server promised this bootstrap proposal but later refused it, because the proposer
+    /// stopped responding.
     #[error("it refused the proposal, because the proposer was silent")]
     Refused,
-    /// The server is taking part in another proposal.
+    /// The server is taking part in another bootstrap proposal.
     #[error("it is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// The server is already in a cluster.
     #[error("it is in cluster {0}")]
     InCluster(ClusterId),
-    /// The server knows of an existing cluster (rule 1).
+    /// The server knows of an existing cluster (rule 1 of `src/docs/one-cluster.md`).
     #[error("it knows of cluster {0}")]
     Heard(ClusterId),
     /// The server expects a different number of servers.
     #[error("it says {0}")]
     Expects(Expectation),
-    /// The proposal pairs this server's node id with another raft id, or the reverse.
+    /// The bootstrap proposal pairs this server's node id with another raft id, or the reverse.
     #[error("its raft id and node id do not match the proposal")]
     OtherDisk,
     /// The server has raft data, but no record of which cluster the data belongs to.

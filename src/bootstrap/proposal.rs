@@ -39,8 +39,8 @@ pub struct Ballot {
     pub round: u64,
 }
 
-/// One attempt to create a cluster (rule 6). It is immutable, and is sent to all
-/// [blank](super::Standing::Blank) servers.
+/// One attempt to create a cluster (rule 6 of `src/docs/one-cluster.md`). It is immutable, and is
+/// sent to all servers that are [free to bootstrap](super::Standing::Blank).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
     /// The id of the new cluster, unique to this proposal.
@@ -91,8 +91,8 @@ impl Proposal {
         self.members.len() / 2 + 1
     }
 
-    /// Minimum number of members that must refuse the proposal to make a quorum impossible
-    /// (rule 9), for example two of three.
+    /// Minimum number of members that must refuse the proposal to make a quorum impossible (rule 9
+    /// of `src/docs/one-cluster.md`), for example two of three.
     pub const fn blocking(&self) -> usize {
         self.members.len().saturating_sub(self.quorum()) + 1
     }

@@ -11,7 +11,7 @@ use crate::types::{ClusterId, NodeName, RaftId};
 use super::view::length;
 use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat, Server, View};
 
-/// The responses collected for one proposal.
+/// The responses collected for one bootstrap proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Tally {
     proposal: Proposal,
@@ -21,27 +21,28 @@ pub struct Tally {
     no: BTreeMap<RaftId, No>,
 }
 
-/// The state of a proposal.
+/// The state of a bootstrap proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Verdict {
     /// More responses are needed.
     Pending,
-    /// Rule 8: the proposal succeeded. Write and sync this ledger; the next decision is then
-    /// `Initialize`.
+    /// Rule 8 of `src/docs/one-cluster.md`: the proposal succeeded. Write and sync this bootstrap
+    /// state; the next decision is then `Initialize`.
     Found(Ledger),
-    /// The proposal failed. Write and sync this ledger, send `Over` to all servers that were sent
-    /// `Prepare`, and back off with jitter before the next proposal.
+    /// The proposal failed. Write and sync this bootstrap state, send `Over` to all servers that
+    /// were sent `Prepare`, and back off with jitter before the next proposal.
     Abort {
         /// The bootstrap state to persist.
         ledger: Ledger,
         /// The cause.
         why: Aborted,
     },
-    /// The proposal was already ended by an `Over` message or by an operator. Drop the tally.
+    /// The bootstrap proposal was already ended by an `Over` message or by an operator. Drop the
+    /// tally.
     Gone,
 }
 
-/// Why a proposal was aborted.
+/// Why a bootstrap proposal was aborted.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Aborted {
     /// An existing cluster was discovered.
@@ -63,7 +64,7 @@ pub enum Aborted {
         /// How many servers may exist, according to the servers that consented.
         electorate: u64,
     },
-    /// The proposal timed out.
+    /// The bootstrap proposal timed out.
     #[error("{} of the servers asked did not answer in time", silent.len())]
     TimedOut {
         /// The servers that did not answer.
@@ -74,7 +75,7 @@ pub enum Aborted {
 impl Tally {
     /// Begins a proposal. The returned ledger must be synced to disk before [`Message::Prepare`] is
     /// sent to the draft's servers. Returns `None` if this server has entered another proposal or a
-    /// cluster since the draft was made; the driver must then decide again.
+    /// cluster since the draft was made; the caller must then decide again.
     ///
     /// [`Message::Prepare`]: super::Message::Prepare
     pub fn begin(view: &View, draft: Draft, cluster: ClusterId) -> Option<(Ledger, Self)> {
@@ -92,7 +93,7 @@ impl Tally {
         Some((ledger, tally))
     }
 
-    /// The proposal.
+    /// The bootstrap proposal.
     pub const fn proposal(&self) -> &Proposal {
         &self.proposal
     }
@@ -102,9 +103,9 @@ impl Tally {
         &self.asked
     }
 
-    /// Records a response to this proposal's `Prepare`. Ignores other responses and unexpected
-    /// senders. A server that promises and later refuses may send both `Yes` and `No`; both are
-    /// kept.
+    /// Records a response to this bootstrap proposal's `Prepare`. Ignores other responses and
+    /// unexpected senders. A server that promises and later refuses may send both `Yes` and `No`;
+    /// both are kept.
     pub fn hear(&mut self, answer: &Answer) {
         if !self.asked.iter().any(|s| s.raft_id == answer.from) {
             return;
@@ -123,7 +124,7 @@ impl Tally {
         }
     }
 
-    /// Evaluates the proposal from the answers and the current view.
+    /// Evaluates the bootstrap proposal from the answers and the current view.
     pub fn verdict(&self, view: &View) -> Verdict {
         if !self.is_held(view) {
             return Verdict::Gone;
@@ -137,7 +138,8 @@ impl Tally {
         Verdict::Pending
     }
 
-    /// Aborts the proposal on timeout, unless it already has enough consent.
+    /// Aborts the bootstrap proposal on timeout, unless enough servers have already promised their
+    /// support.
     pub fn time_out(&self, view: &View) -> Verdict {
         match self.verdict(view) {
             Verdict::Pending => {
@@ -153,8 +155,8 @@ impl Tally {
         Verdict::Abort { ledger, why }
     }
 
-    /// Why the proposal cannot succeed: a cluster exists (rule 1), a member declined (rule 8), or
-    /// too few servers can still consent.
+    /// Why the proposal cannot succeed: a cluster exists (rule 1 of `src/docs/one-cluster.md`), a
+    /// member declined (rule 8), or too few servers can still consent.
     fn failure(&self, view: &View) -> Option<Aborted> {
         if let Some(cluster) = view.clusters().into_keys().next() {
             return Some(Aborted::Heard(cluster));
@@ -175,7 +177,8 @@ impl Tally {
         })
     }
 
-    /// Rule 8: whether every member, and enough of the servers that may exist, have promised.
+    /// Rule 8 of `src/docs/one-cluster.md`: whether every member, and enough of the servers that
+    /// may exist, have promised.
     fn is_enough(&self, view: &View) -> bool {
         let own = view.own.server.raft_id;
         let all_members = self
@@ -193,7 +196,8 @@ impl Tally {
 
     /// How many servers may exist: the highest count among the consenting servers, so that a
     /// proposer with a partial view cannot overrule better-informed servers. With [`Safety::Open`]
-    /// or `-bootstrap`, only this server's count is used (rules 5 and 10).
+    /// or `-bootstrap`, only this server's count is used (rules 5 and 10 of
+    /// `src/docs/one-cluster.md`).
     fn electorate(&self, view: &View) -> u64 {
         let own = view.electorate();
         let asks_nobody =

@@ -1,4 +1,4 @@
-//! Servers and views for the tests of this module: server `n` has the ids `n`.
+//! Servers and views for the tests of this module: server `n` has node id and raft id `n`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -35,7 +35,7 @@ pub(super) fn proposal(proposer: u128, members: &[u128]) -> Proposal {
     }
 }
 
-/// A server that is alive and said just now that it is blank, and expects 3.
+/// A live server with `bootstrap_expect = 3` that has just reported being free to bootstrap.
 pub(super) fn peer(n: u128) -> Peer {
     Peer {
         server: server(n),
@@ -47,7 +47,8 @@ pub(super) fn peer(n: u128) -> Peer {
     }
 }
 
-/// What server `own` sees: it and the others are blank and expect 3.
+/// The view of server `own`, in which all servers are free to bootstrap and have
+/// `bootstrap_expect = 3`.
 pub(super) fn view(own: u128, others: &[u128]) -> View {
     View {
         own: Own {

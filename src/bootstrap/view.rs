@@ -21,24 +21,26 @@ pub struct View {
     /// This server's bootstrap state, as it is on disk.
     pub ledger: Ledger,
     /// Every other server of the datacenter that gossip knows, whatever its status. Must come from
-    /// one complete member list, never from a partly merged list (rule 0).
+    /// one complete member list, never from a partly merged list (rule 0 of
+    /// `src/docs/one-cluster.md`).
     pub peers: BTreeMap<NodeId, Peer>,
-    /// Addresses listed by join sources that have not been reached, whether tried or not (rule 5).
-    /// Excludes this server's own.
+    /// Addresses listed by join sources that have not been reached, whether tried or not (rule 5 of
+    /// `src/docs/one-cluster.md`). Excludes this server's own.
     pub unreached: BTreeSet<Address>,
     /// Join sources that have not returned a complete result yet. Each counts as one unreached
-    /// address (rule 5).
+    /// address (rule 5 of `src/docs/one-cluster.md`).
     pub open_sources: BTreeSet<String>,
     /// Clusters whose agents have been in direct contact with this server. Such an agent may be
     /// missing from the member list, because this server is still waiting for its own join sources,
     /// or because one side refused the other.
     pub called: BTreeSet<ClusterId>,
-    /// The status that each member reported for this server's unresolved proposal. A member has no
-    /// entry until it is queried, and `None` if it did not respond or responded with another raft
-    /// id. Empty if there is no unresolved proposal.
+    /// The status that each member reported for this server's unresolved bootstrap proposal. A
+    /// member has no entry until it is queried, and `None` if it did not respond or responded with
+    /// another raft id. Empty if there is no unresolved proposal.
     pub fates: BTreeMap<RaftId, Option<Fate>>,
-    /// The proposal in the ledger has been unresolved for longer than the driver's timeout, which
-    /// exceeds a proposer's time limit (rule 9).
+    /// Whether this server's bootstrap attempt has been unresolved for so long that its members
+    /// should be queried for the outcome. The threshold exceeds a proposer's time limit (rule 9 of
+    /// `src/docs/one-cluster.md`).
     pub is_overdue: bool,
 }
 
@@ -49,7 +51,7 @@ pub struct Own {
     pub server: Server,
     /// This server's bootstrap setting.
     pub expectation: Expectation,
-    /// How this server counts servers that have not answered.
+    /// The `bootstrap_safety` setting: whether unreachable servers can block the bootstrap.
     pub safety: Safety,
     /// The raft state on this server's disk.
     pub raft: Raft,
@@ -87,17 +89,18 @@ pub enum Contact {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Expectation {
     /// No setting. The server never proposes, and waits to be included in a proposal or added to a
-    /// cluster (rule 3).
+    /// cluster (rule 3 of `src/docs/one-cluster.md`).
     #[default]
     Nothing,
     /// `bootstrap_expect`: create a cluster of this many servers, itself included; 1 to
     /// [`MEMBERS_MAX`](super::MEMBERS_MAX), and 0 means unset.
     Servers(u32),
-    /// `-bootstrap` or `-dev`: create a cluster alone (rule 10).
+    /// `-bootstrap` or `-dev`: create a cluster alone (rule 10 of `src/docs/one-cluster.md`).
     Alone,
 }
 
-/// `bootstrap_safety`: how servers that have not answered count (rule 5).
+/// The `bootstrap_safety` setting: whether unreachable servers can block the bootstrap (rule 5 of
+/// `src/docs/one-cluster.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Safety {
     /// Any unreached address or failed server blocks the bootstrap, whatever it last reported.
@@ -105,7 +108,7 @@ pub enum Safety {
     /// More than half of all servers that may exist must consent.
     #[default]
     Majority,
-    /// Addresses and members that are down do not count, as in Consul.
+    /// Unreached join addresses and failed servers are ignored, as in Consul.
     Open,
 }
 
@@ -122,9 +125,9 @@ pub enum Raft {
 }
 
 impl View {
-    /// The clusters known to have committed. The value is `true` if one of the cluster's own
-    /// members reported it, in a gossip announcement or a response, either now or earlier as
-    /// recorded in the [`Ledger`]. It is `false` for any other report.
+    /// The clusters known to exist, each with whether the report is first-hand. It is first-hand if
+    /// it came from one of the cluster's own members, through gossip or a response. That includes
+    /// earlier reports recorded in the [`Ledger`].
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -161,8 +164,8 @@ impl View {
         }
     }
 
-    /// Whether raft has data that the ledger does not account for, which means that the ledger was
-    /// lost. Such a server could bootstrap or vote twice.
+    /// Whether raft has data that the persisted bootstrap state (the ledger) does not account for,
+    /// which means that the ledger was lost. Such a server could bootstrap or vote twice.
     pub fn is_lost(&self) -> bool {
         let may_have_raft = matches!(
             self.ledger.seat(),
@@ -178,8 +181,8 @@ impl View {
             .filter(|peer| peer.status == MemberStatus::Alive)
     }
 
-    /// Returns a proposal's member as gossip currently lists it, because its address may have
-    /// changed since the proposal was made.
+    /// Returns a bootstrap proposal's member as gossip currently lists it, because its address may
+    /// have changed since the proposal was made.
     pub(super) fn present(&self, server: &Server) -> Server {
         let peer = self.peers.get(&server.node_id);
         peer.map(|peer| &peer.server)
@@ -194,7 +197,9 @@ impl View {
             .filter(|peer| peer.standing() == Some(Standing::Blank))
     }
 
-    /// How many servers there could be, this one included (rule 5).
+    /// How many servers may exist: this one, its peers and, depending on `bootstrap_safety`,
+    /// unreached join addresses. A bootstrap needs at least a majority of them to agree (rule 5 of
+    /// `src/docs/one-cluster.md`).
     ///
     /// With `-bootstrap`, only this server counts (rule 10).
     pub fn electorate(&self) -> u64 {
@@ -215,8 +220,9 @@ impl View {
         length(self.blank().count() + 1)
     }
 
-    /// Rules 5 and 8: whether `consent` servers (including this one) out of `electorate` are
-    /// enough: more than half, or with `strict` all. `-bootstrap` needs no other server (rule 10).
+    /// Whether enough servers agree to bootstrap: `consent` (including this one) out of the
+    /// `electorate` that may exist. More than half must agree, or all with `Safety::Strict`.
+    /// `-bootstrap` needs no other server (rules 5, 8 and 10 of `src/docs/one-cluster.md`).
     pub(super) fn is_enough(&self, consent: u64, electorate: u64) -> bool {
         match (self.own.expectation, self.own.safety) {
             (Expectation::Servers(_), Safety::Strict) => consent >= electorate,
@@ -249,7 +255,8 @@ impl Expectation {
 }
 
 impl Peer {
-    /// The server's current reported state; `None` if it has not answered (rule 4).
+    /// The server's current reported state; `None` if it has not answered (rule 4 of
+    /// `src/docs/one-cluster.md`).
     pub fn standing(&self) -> Option<Standing> {
         match self.contact {
             Contact::Answered => self.last_said,

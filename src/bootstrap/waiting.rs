@@ -14,7 +14,8 @@ const NAMES_SHOWN: usize = 8;
 /// Why a server is waiting instead of bootstrapping.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Waiting {
-    /// This server has neither `bootstrap_expect` nor `-bootstrap` (rule 3).
+    /// This server has neither `bootstrap_expect` nor `-bootstrap` (rule 3 of
+    /// `src/docs/one-cluster.md`).
     NotAsked,
     /// The server has raft data, but no record of which cluster the data belongs to.
     LedgerLost,
@@ -23,14 +24,14 @@ pub enum Waiting {
         /// The clusters, in ascending order.
         clusters: Vec<ClusterId>,
     },
-    /// Servers have different bootstrap settings (rule 3).
+    /// Servers have different bootstrap settings (rule 3 of `src/docs/one-cluster.md`).
     Mismatch {
         /// This server's setting.
         own: Expectation,
         /// The servers with a different setting.
         others: Vec<(NodeName, Expectation)>,
     },
-    /// Some known or possible servers do not answer (rules 4 and 5).
+    /// Some known or possible servers do not answer (rules 4 and 5 of `src/docs/one-cluster.md`).
     UnknownPeers {
         /// Servers that gossip knows and that did not answer.
         silent: Vec<NodeName>,
@@ -39,30 +40,32 @@ pub enum Waiting {
         /// Join sources that have not returned a complete result.
         sources: Vec<String>,
     },
-    /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2).
+    /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2 of
+    /// `src/docs/one-cluster.md`).
     Servers {
         /// Names of the available servers, including this server.
         here: Vec<NodeName>,
         /// The number of servers required.
         expect: u32,
     },
-    /// Another server is about to propose (rule 6).
+    /// Another server is about to propose a new cluster (rule 6 of `src/docs/one-cluster.md`).
     StandBy {
         /// The server that will propose.
         proposer: NodeName,
     },
-    /// A proposal is in progress.
+    /// A bootstrap proposal is in progress.
     InProgress {
         /// The id of the proposed cluster.
         cluster: ClusterId,
         /// The proposer, if known.
         proposer: Option<NodeName>,
     },
-    /// The reachable members can neither complete nor abort a proposal (rule 9).
+    /// The reachable members can neither complete nor abort a bootstrap proposal (rule 9 of
+    /// `src/docs/one-cluster.md`).
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,
-        /// The proposal's members that do not answer.
+        /// The bootstrap proposal's members that do not answer.
         silent: Vec<NodeName>,
     },
 }
@@ -83,12 +86,14 @@ impl Waiting {
         }
     }
 
-    /// The stable code, as the log and `info` (`quorate.founding`) show it.
+    /// The stable code for this state, as shown in the log and in the `quorate.founding` value of
+    /// `quorate info`.
     pub const fn code(&self) -> &'static str {
         self.reason().code()
     }
 
-    /// All names, addresses, sources or clusters that are missing or that block the bootstrap.
+    /// All server names, addresses, join sources or clusters that are missing or that block the
+    /// bootstrap.
     pub fn missing(&self) -> Vec<String> {
         match self {
             Self::NotAsked | Self::LedgerLost => Vec::new(),

@@ -2,7 +2,8 @@
 
 use std::ffi::OsString;
 
-/// Unsupported commands, such as `config read`, each group with the reason.
+/// Consul commands that are not supported, such as `config read`, grouped by the explanation that
+/// is printed for them.
 pub(super) const ABSENT: &[(&[&str], &str)] = &[
     (
         &["exec"],
@@ -49,7 +50,8 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
     ),
 ];
 
-/// The message for a command line that names an absent command. The first word is the program.
+/// Returns the error message if the command line names an unsupported Consul command. `words`
+/// starts with the program name.
 pub(super) fn explain(words: &[OsString]) -> Option<String> {
     let is_meant = |name: &&&str| {
         let mut parts = (1..).zip(name.split(' '));

@@ -67,8 +67,8 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
         .map_err(|error| chain(&error))
 }
 
-/// The invalid values of a command line that also has unknown flags. Missing and contradicting
-/// settings are left out, because a misspelt flag may be their cause.
+/// Returns the errors for invalid setting values, to report along with unknown flags. Errors about
+/// missing or conflicting settings are left out, because a misspelt flag may be their cause.
 pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
     let errors = config::load(matches, check_query).err();
     let errors = errors.iter().flat_map(ConfigErrors::iter);

@@ -96,7 +96,7 @@ pub(super) struct Services {
     agent: AgentOptions,
 }
 
-/// A node, alone or in a list of instances.
+/// A catalogue node, decoded from either the API's node list or its list of service instances.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node {

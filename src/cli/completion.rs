@@ -43,7 +43,7 @@ pub(super) struct Completion {
 }
 
 impl Completion {
-    /// Prints the script for the name by which the program was called.
+    /// Prints the completion script for `quorate`, or for `consul` if the program was run as that.
     pub(super) fn run(&self, as_consul: bool, world: &mut World) {
         let script = match self.shell {
             Shell::Bash => BASH,
@@ -86,7 +86,8 @@ fn candidates(root: &Command, line: &str) -> Vec<String> {
             .map(|below| below.get_name().to_owned())
             .collect()
     } else {
-        // The values of the preceding flag, or else those of the positional argument.
+        // Offer the possible values of the preceding flag or, if there is no such flag, of the
+        // positional argument.
         let flag = before
             .split_whitespace()
             .next_back()

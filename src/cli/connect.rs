@@ -16,8 +16,8 @@ use crate::tls::Caller;
 /// Maximum size of a token file in bytes; far more than a UUID or a JWT needs.
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
-/// Variables of Consul's command line that ask for something this client cannot do. If they were
-/// ignored, the request could go to another agent or be sent unencrypted.
+/// Suffixes of Consul environment variables that select an unsupported feature, each with its error
+/// message. Ignoring them could send a request somewhere that the user did not intend.
 const UNSUPPORTED: [(&str, &str); 2] = [
     ("NAMESPACE", "there are no namespaces"),
     ("PARTITION", "there are no partitions"),
@@ -159,7 +159,7 @@ impl AgentOptions {
         Client::with(access).map_err(|error| fail(error.to_string()))
     }
 
-    /// Which certificates are trusted, and which one is sent.
+    /// The client's TLS settings: which CAs it trusts, and which certificate it presents.
     fn tls(&self, env: &Environment) -> Result<Caller, String> {
         let file = |option: &Option<PathBuf>, name| {
             let option = option.clone().filter(|path| !path.as_os_str().is_empty());

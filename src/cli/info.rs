@@ -14,8 +14,8 @@ use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WhyJson
 /// The endpoint that reports why an agent is not ready.
 const WHY: &str = "/v1/agent/why";
 
-/// Values that change all the time or with every write. Without a terminal, `-watch` prints a line
-/// for each change, and leaves these out.
+/// Agent statistics that change constantly or with every write. `-watch` omits them when the output
+/// is not a terminal, because it then prints a line for each change.
 const VOLATILE: [&str; 7] = [
     "applied_index",
     "commit_index",
@@ -26,8 +26,8 @@ const VOLATILE: [&str; 7] = [
     "last_log_index",
 ];
 
-/// The most important values, in display order. They fit into a terminal of 24 rows, below the two
-/// rows that show whether the agent is ready.
+/// The most important agent statistics, in display order. They fit into a terminal of 24 rows,
+/// below the two rows that show whether the agent is ready.
 const KEY_VALUES: [(&str, &[&str]); 2] = [
     (
         "raft",
@@ -173,7 +173,8 @@ fn lines<'a>(
     head.chain(values).collect()
 }
 
-/// Values that do not change all the time, by name.
+/// One `group.name = value` line for each statistic that is not in `VOLATILE`, keyed by
+/// `group.name`.
 fn states(stats: &Stats) -> BTreeMap<String, String> {
     let mut stable = BTreeMap::new();
     for (group, values) in stats {
@@ -189,8 +190,8 @@ fn states(stats: &Stats) -> BTreeMap<String, String> {
     stable
 }
 
-/// The most important values first, so that a small terminal shows them, and then all others like
-/// [`values`].
+/// Lays out the statistics with the most important first, so that a small terminal shows them. The
+/// rest follow in the format of [`values`].
 fn key_values_first(mut stats: Stats) -> Part {
     let mut first = Vec::new();
     for (group, names) in KEY_VALUES {

@@ -35,8 +35,9 @@ impl Join {
         }
         let client = self.agent.client(&world.env)?;
         let mut joined = 0_usize;
-        // A list of all servers includes the agent's own address, and Consul counts joining it as a
-        // success. Here it is an error unless another address was joined.
+        // Hold back errors about joining the agent's own address, since users often pass a list of
+        // all servers. They count only if no other address was joined. (Consul treats such a join
+        // as a success.)
         let mut own = Vec::new();
         let mut params = vec![("others", "")];
         params.extend(self.wan.then_some(("wan", "1")));
@@ -50,7 +51,7 @@ impl Join {
                 Err(error) => {
                     let text = format!("Error joining address '{address}': {error}");
                     if matches!(error, ClientError::Silent { .. }) {
-                        // The other addresses would fail in the same way.
+                        // The agent itself does not respond, so the other addresses would fail too.
                         return Err(Failure::new(text));
                     }
                     if is_own(&error) {

@@ -69,8 +69,7 @@ impl Leave {
     }
 }
 
-/// Waits a moment, and then reads the steps of the leave so far from the endpoint that reports why
-/// an agent is not ready.
+/// Waits one poll interval, then fetches the leave's progress messages from `/v1/agent/why`.
 async fn seen_stages(client: &Client) -> Vec<String> {
     tokio::time::sleep(POLL_INTERVAL).await;
     let asked = client.get("/v1/agent/why", "", &[]).await;

@@ -1,5 +1,5 @@
-//! The protocol between agents on the server port (8300): `postcard` in the frames of the module
-//! `rpc`.
+//! The protocol between agents on the server port (8300). Messages are encoded with `postcard` and
+//! sent in the frames of the `rpc` module.
 //!
 //! New variants are added at the end, and existing ones never change. A new request also gets a row
 //! in [`call`], which ties it to its response.
@@ -47,8 +47,8 @@ pub(crate) enum Request {
         /// Answer from this server's own copy, without asking the leader.
         stale: bool,
     },
-    /// Like `RemoveServer` without `through`. No release sends it, but removing the variant would
-    /// renumber the following ones.
+    /// An unused form of `RemoveServer` that lacks the `through` field. No release sends it, but
+    /// removing the variant would renumber the following ones on the wire.
     RemovePeer(PeerName),
     /// Hands leadership to the server with this node id or raft id, or to any server.
     TransferLeader(Option<String>),
@@ -87,7 +87,8 @@ pub(crate) struct RaftMessage {
     pub(crate) message: Bytes,
 }
 
-/// The response to a raft message, with the generation of the process that sent it.
+/// The response to a raft message, with the sender's generation, which tells apart different runs
+/// of the same node.
 ///
 /// If a data directory was copied, two processes have the same raft id. The receiver must know
 /// which one responded.
@@ -171,7 +172,8 @@ pub(crate) enum Response {
     Failed(NodeError),
     /// The response to `RemovePeer`, `RemoveServer` and `TransferLeader`.
     Changed,
-    /// The response to `Removal`: the record of the removal, if this server was removed.
+    /// The response to `Removal`: the record of the removal, if the server named in the request was
+    /// removed.
     Removal(Option<RemovalEntry>),
     /// The response to `Why`.
     Why(WireReason),

@@ -20,10 +20,11 @@ use crate::types::RaftId;
 #[derive(Debug)]
 pub(crate) struct RpcTransport {
     pub(crate) pool: Pool,
-    /// The cluster id and commit flag to attach to outgoing raft messages, from the bootstrap
-    /// record.
+    /// The cluster id to attach to outgoing raft messages, and whether that cluster has committed
+    /// its first entry. Both come from this server's persisted bootstrap state.
     pub(crate) speech: watch::Receiver<Option<Speech>>,
-    /// Decides which process's responses are accepted for each raft id.
+    /// Decides whose responses are accepted when two processes use the same raft id, for example
+    /// after a data directory was copied.
     pub(crate) generations: Generations,
 }
 

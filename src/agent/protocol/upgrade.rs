@@ -107,7 +107,7 @@ fn outdated<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
     outdated.map(|peer| peer.peer.name.as_str()).collect()
 }
 
-/// The last announcement of the server with this raft id.
+/// The metadata, such as the version, that the server with this raft id last gossiped.
 fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
     let announcements = members.iter().map(|member| &*member.says);
     announcements

@@ -67,7 +67,8 @@ impl Local {
         Arc::clone(&self.report)
     }
 
-    /// Server health; `None` if another server leads, or before the first check.
+    /// Autopilot's health report on all servers; `None` if this server is not the leader or has not
+    /// checked them yet.
     pub(crate) fn health(&self) -> Option<AutopilotReport> {
         let report = self.report.borrow().clone();
         (!report.servers.is_empty()).then_some(report)
@@ -145,8 +146,9 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    /// The response for a command that must not enter the log, because a server is too old to read
-    /// it or a lock delay applies. `None` if the command may be written.
+    /// Returns the rejection for a command that must not enter the log, or `None` if it may be
+    /// written. A command is rejected if a server is too old to read it, or if it would lock a key
+    /// during the key's lock delay.
     fn refusal(&self, command: &Command) -> Option<Response> {
         if !upgrade::is_new(command) {
             return None;

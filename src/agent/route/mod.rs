@@ -87,14 +87,16 @@ impl Router {
     /// attempt, once `rpc_hold_timeout` has expired.
     pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
-        // An `async fn` would store the request once more, for as long as a query blocks.
+        // This is not an `async fn`, whose future would hold a second copy of the request for as
+        // long as a query blocks.
         let Call { request, answer } = call;
         self.forward(request).map(move |response| {
             answer(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
         })
     }
 
-    /// Like [`Self::ask`], for another agent's request, whose response is passed on as it is.
+    /// Routes a request like [`Self::ask`], but returns the raw response, so that it can be relayed
+    /// to the agent that sent the request.
     pub(crate) async fn forward(&self, mut request: Request) -> Result<Response, NodeError> {
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;

@@ -23,8 +23,8 @@ use crate::agent::protocol::Response;
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Removes a server from the raft configuration, and records the removal so that autopilot does not
-/// add the server again with the same disk. The record is written first: if this leader fails
-/// before it changes the configuration, the next leader completes the removal.
+/// add the server again until its data directory is wiped. The record is written first: if this
+/// leader fails before it changes the configuration, the next leader completes the removal.
 pub(crate) async fn remove(
     raft: &Raft,
     name: &PeerName,
@@ -69,8 +69,8 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         Ok(target) => target,
         Err(error) => return failed(error),
     };
-    // Wait briefly for a heartbeat response from a possible target, because a newly promoted voter
-    // may not have sent one yet.
+    // Wait briefly for a heartbeat response from a voter that could take over, because a newly
+    // promoted voter may not have sent one yet.
     if status.voters().count() > 1 {
         let mut watch = raft.watch_status();
         let answered = watch.wait_for(|now| {

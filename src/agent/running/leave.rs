@@ -127,8 +127,8 @@ impl Parts {
         }
     }
 
-    /// Picks the next leader: the responsive voter with the longest log that is not leaving. `None`
-    /// if there is no such voter, in which case any voter will do.
+    /// Picks the next leader: among the voters that respond and are not leaving, the one with the
+    /// longest log. `None` if there is no such voter, in which case any voter will do.
     fn successor(&self, status: &Status) -> Option<RaftId> {
         let servers = servers(&self.gossip.members());
         let stays = |peer: &&Peer| {
@@ -143,8 +143,8 @@ impl Parts {
         Some(successor.raft_id)
     }
 
-    /// Records the leave, so that the next start does not join the old members unless
-    /// `rejoin_after_leave` is set.
+    /// Records in the data directory that this agent left, so that the next start does not rejoin
+    /// the old members unless `rejoin_after_leave` is set.
     async fn remember_leave(&self) {
         if let Err(error) = self.dir.work(DataDir::store_left).await {
             warn!(target: "agent", error = %chain(&error), "cannot record the leave; the next start will join the old members again");

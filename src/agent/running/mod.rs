@@ -61,7 +61,7 @@ pub(crate) struct Parts {
     pub(crate) peers: Arc<Peers>,
     /// The current certificates.
     pub(crate) tls: Tls,
-    /// The machine's clock, for times that are shown.
+    /// The machine's wall clock, for timestamps that users see.
     pub(crate) host: Arc<dyn Host>,
 }
 
@@ -71,9 +71,9 @@ impl Parts {
         self.host.now_ms()
     }
 
-    /// The bootstrap state as a reason code, for `quorate info`. It is derived from the agent's
-    /// readiness status, so that the two cannot disagree. A client reports `client`, unless a
-    /// conflict keeps it from joining.
+    /// The bootstrap state that `quorate info` shows, as a code such as `formed`. It is derived
+    /// from the agent's readiness status, so that the two cannot disagree. A client reports
+    /// `client`, unless a conflict (such as finding two clusters) keeps it from joining.
     pub(crate) fn founding_state(&self) -> String {
         let conflict =
             conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
@@ -127,7 +127,8 @@ impl Parts {
     }
 }
 
-/// Logs that another server leads now. See [`Raft::step_down`] for `is_settled`.
+/// Logs a completed leadership transfer. Also warns if `is_settled` is false, meaning that the
+/// outcome of this server's last writes is unknown (see [`Raft::step_down`]).
 pub(crate) fn handed_over(is_settled: bool) {
     info!(target: "agent.server", "leadership handed over");
     if !is_settled {

@@ -28,10 +28,10 @@ use crate::state::{
 };
 use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
 
-/// How long a blocking read of another node waits for a change.
+/// How long a blocking read of another node's catalogue entry waits for a change.
 const BLOCKING_WAIT: Duration = Duration::from_mins(5);
-/// When the servers or the leader change, all agents notice at once. Each compares its services
-/// with the catalogue at a random moment within this time, as in Consul.
+/// Maximum random delay before an agent syncs its services with the catalogue after the servers or
+/// the leader change (as in Consul). Without it, all agents would sync at once.
 const SYNC_JITTER: Duration = Duration::from_secs(3);
 
 /// Access to the catalogue through this agent's router.
@@ -87,7 +87,8 @@ impl AgentCatalogue {
         self.router.ask(call::write(command)).await
     }
 
-    /// Writes only the node, in the format of version 0.1, unless the catalogue has it already.
+    /// Registers this agent's node without its services and checks, in the format of version 0.1.
+    /// Does nothing if the catalogue already has the node.
     async fn enter_node(&self) -> Result<(), NodeError> {
         let record = self.record();
         let name = record.name.to_string();

@@ -26,8 +26,8 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     }
 }
 
-/// Publishes the removal while the API is still up, records it on disk, and then leaves gossip, so
-/// that other members do not consider this server failed.
+/// Stops this removed server. Reports the removal while the API is still up, records it on disk,
+/// and then leaves gossip, so that other members do not consider this server failed.
 async fn stop(parts: &Parts, verdict: Verdict) {
     let why = verdict.prose(&parts.dir);
     parts.why.remove(as_said(&why)).await;

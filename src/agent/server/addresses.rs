@@ -10,9 +10,8 @@ use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::types::Member;
 
-/// Passes on the addresses that live servers announce by gossip, and passes them on again when
-/// raft's configuration changes: raft ignores the address of a server that is not in its
-/// configuration yet.
+/// Gives raft the addresses that live servers announce by gossip. Repeats this whenever the raft
+/// configuration changes, because raft ignores addresses of servers that are not in it yet.
 pub(crate) async fn run(
     mut members: watch::Receiver<Arc<[Member]>>,
     raft: Raft,

@@ -19,21 +19,24 @@ use crate::host::Host;
 use crate::raft::offline;
 use crate::types::RaftId;
 
-/// Name of the record in the data directory. It holds milliseconds since the Unix epoch.
+/// Name of the file in the data directory that records when this server was last running, in
+/// milliseconds since the Unix epoch.
 const RECORD: &str = "last-seen";
 
-/// How often a running server updates the record (as in Consul).
+/// How often a running server updates its `last-seen` timestamp on disk (as in Consul).
 const NOTE_EVERY: Duration = Duration::from_hours(1);
 /// How often the server checks for a jump of the system clock. A machine without a clock battery
 /// jumps forward when it syncs its time. If it loses power before the next check, the stored
 /// timestamp looks too old at the next start.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// If wall clock and monotonic clock differ by more than this, the wall clock was changed. Clocks
-/// do not drift this far in an hour, and one minute does not matter for the age of a server.
+/// The wall clock counts as changed if it diverges from the monotonic clock by more than this.
+/// Normal drift in an hour is smaller, and a smaller jump does not matter for
+/// `server_rejoin_age_max`.
 const CLOCK_JUMP_MIN: Duration = Duration::from_mins(1);
 
 /// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
-/// back, or if the record is missing, as in data directories of older versions. Does blocking I/O.
+/// back, or if the `last-seen` file is missing, as in data directories of older versions. Does
+/// blocking I/O.
 pub(crate) fn check(
     dir: &DataDir,
     own: RaftId,

@@ -12,7 +12,7 @@ use crate::telemetry::rfc3339;
 use crate::types::{ClusterId, RaftId, Reason};
 use crate::why::Said;
 
-/// Name of the record in the data directory.
+/// Name of the file in the data directory that records that an operator removed this server.
 pub(crate) const RECORD: &str = "removed";
 
 /// The stored record of a removal.

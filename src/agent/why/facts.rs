@@ -45,7 +45,8 @@ pub(crate) struct Inputs {
 #[derive(Debug)]
 pub(super) struct Gatherer {
     own: NodeId,
-    /// The commit index at the moment when the current leader became known.
+    /// The log index that this server must apply to count as caught up: the commit index at the
+    /// moment when it learned of the current leader.
     goal: Option<u64>,
     turned_key: u64,
     turned_key_at: Option<Instant>,
@@ -109,8 +110,8 @@ impl Gatherer {
         }
     }
 
-    /// Whether this agent is up to date: a server has applied its log, and the node is in the
-    /// catalogue.
+    /// Whether this agent is up to date. Its node must be in the catalogue. On a server, the state
+    /// must also have caught up with the raft log.
     fn is_current(&mut self, status: Option<&Status>, is_registered: bool) -> bool {
         let is_caught_up = status.is_none_or(|status| self.is_caught_up(status));
         is_caught_up && is_registered
@@ -144,8 +145,8 @@ impl Gatherer {
     }
 }
 
-/// Explains a missing leader when other servers do have a leader, but that leader cannot connect to
-/// this server.
+/// Explains why this server has no leader in one specific case: other servers have a leader, but it
+/// cannot connect to this server. Returns `None` otherwise.
 fn cut_off(inputs: &Inputs) -> Option<Said> {
     let leaders = inputs.peers.table(|table, now| table.unheard_leaders(now));
     if leaders.is_empty() {
@@ -157,7 +158,7 @@ fn cut_off(inputs: &Inputs) -> Option<Said> {
     ))
 }
 
-/// How many servers are missing to reach `bootstrap_expect`, counting this one.
+/// How many more servers `bootstrap_expect` requires, beyond this server and the `others`.
 fn lacking(inputs: &Inputs, others: usize) -> usize {
     let expect = inputs.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);

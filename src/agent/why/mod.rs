@@ -37,8 +37,8 @@ const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
 /// an iteration by one or two seconds, a hang by far more.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Minimum interval between log lines that have the same reason code but different details. A new
-/// code is logged immediately.
+/// Minimum interval between logged readiness statuses that have the same reason code but different
+/// details. A new code is logged immediately.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The published readiness status, and when its reason code last changed.
@@ -57,7 +57,7 @@ pub(crate) struct Why {
     shown: watch::Receiver<Published>,
     source_statuses: watch::Receiver<Vec<SourceStatus>>,
     heartbeat: watch::Receiver<Instant>,
-    /// The steps of a leave or a stop so far, one line each; `None` before it begins.
+    /// The progress messages of a graceful leave or shutdown so far; `None` until one begins.
     leaving: Arc<watch::Sender<Option<Vec<String>>>>,
     /// Set if this server was removed from its cluster.
     removed: Arc<watch::Sender<Option<Said>>>,
@@ -68,12 +68,12 @@ pub(crate) struct Why {
 pub(crate) struct Publisher {
     shown: watch::Sender<Published>,
     heartbeat: watch::Sender<Instant>,
-    /// The last logged reason and its time; `None` before the first line.
+    /// The last readiness status that was logged, and when; `None` if none has been logged yet.
     logged: Mutex<Option<(Said, Instant)>>,
 }
 
 impl Why {
-    /// Starts with the reason `Starting`. `now_ms` is the current wall-clock time.
+    /// Creates the readiness status, initially `Starting`. `now_ms` is the current wall-clock time.
     pub(crate) fn new(
         source_statuses: watch::Receiver<Vec<SourceStatus>>,
         now_ms: u64,
@@ -125,7 +125,7 @@ impl Why {
             .send_modify(|stages| stages.get_or_insert_default().push(stage));
     }
 
-    /// The steps of the leave or stop so far.
+    /// The progress messages of the graceful leave or shutdown so far.
     pub(crate) fn stages(&self) -> Vec<String> {
         self.leaving.borrow().clone().unwrap_or_default()
     }
@@ -186,7 +186,7 @@ impl Why {
         self.shown.mark_unchanged();
     }
 
-    /// Returns when the reason or its text has changed since the last call.
+    /// Returns when the readiness status (its code or its message) has changed since the last call.
     pub(crate) async fn changed(&mut self) {
         if self.shown.changed().await.is_err() {
             std::future::pending::<()>().await;

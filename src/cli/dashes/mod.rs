@@ -121,7 +121,8 @@ pub(super) fn from_go_style(
             taken.push(word);
             continue;
         }
-        // If this word should have been a subcommand, clap reports the error.
+        // The first positional argument ends the flags, so insert `--`. Skip that where a
+        // subcommand is expected, so that clap reports the word as an unknown subcommand.
         if !scope.command.has_subcommands() {
             taken.push(OsString::from("--"));
         }
@@ -227,7 +228,8 @@ impl<'c> Scope<'c> {
         Ok(Some(taken))
     }
 
-    /// The flags that clap adds to every command.
+    /// Converts `-h`, `-help`, `-v` and `-version` to clap's built-in flags. Any other name is an
+    /// unknown flag.
     fn builtin(&self, name: &str) -> Result<OsString, FlagError> {
         let has_version = self.command.get_version().is_some();
         match name {
@@ -241,7 +243,8 @@ impl<'c> Scope<'c> {
     }
 }
 
-/// Checks one value on its own, because clap stops at the first invalid value of a command line.
+/// Returns why `value` is invalid for this flag, if it is. Each value is checked separately so that
+/// all errors can be reported; clap stops at the first.
 fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
     let alone = Arg::new("value")
         .value_parser(arg.get_value_parser().clone())

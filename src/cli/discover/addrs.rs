@@ -10,7 +10,7 @@ use quorate_providers::{Io, Limits, PROVIDERS};
 use super::lookups::{Lookups, Outcome, problems};
 use super::{Count, Failure, World};
 
-/// Resolves the string and prints the line. Returns the exit code.
+/// Resolves a `provider=...` string and prints its addresses on one line. Returns the exit code.
 pub(super) async fn run(
     text: &str,
     is_quiet: bool,

@@ -1,4 +1,4 @@
-//! Help for each provider, generated from the tables that also check queries.
+//! Help for each provider, generated from the same tables that validate `provider=...` strings.
 
 use quorate_providers::{Key, Need, PROVIDERS, Provider, Query};
 

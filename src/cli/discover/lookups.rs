@@ -125,7 +125,7 @@ impl<'a> Lookups<'a> {
         }
     }
 
-    /// Adds the number of the `provider=...` string to a line, if several were given.
+    /// Labels an output line with the position of its `provider=...` string, if several were given.
     fn named(&self, finished: &Finished<'_>, line: String) -> String {
         if self.are_several() {
             format!("string {}: {line}", finished.index + 1)

@@ -5,7 +5,8 @@ use serde_json::{Map, Value};
 
 use super::{DONE, FAILED, World, refusal};
 
-/// Prints the pairs of each `provider=...` string as a JSON object, or where its syntax is wrong.
+/// Prints the `key=value` pairs of each `provider=...` string as a JSON object, or where its syntax
+/// is wrong.
 pub(super) fn parse(texts: &[String], show_secrets: bool, world: &mut World) -> u8 {
     let mut code = DONE;
     for text in texts {

@@ -41,8 +41,8 @@ fn names_provider(word: &str) -> bool {
     }
 }
 
-/// Converts a word to a part of a `provider=...` string. If the shell has removed the quotes of its
-/// value, they are added again.
+/// Prepares a command-line word for use in a `provider=...` string by restoring quotes that the
+/// shell removed: `tag_value=a b` becomes `tag_value="a b"`.
 fn piece(word: &str) -> String {
     if read_pairs(word).is_ok() {
         return word.to_owned();
@@ -59,8 +59,8 @@ fn is_bare(key: &str) -> bool {
     !key.is_empty() && !key.contains([' ', '"'])
 }
 
-/// Whether the value may have been quoted in the shell. Values that begin with an equals sign or
-/// contain quotes are not changed, so that the parser reports the error.
+/// Whether quotes may be restored around the value of a `key=value` word. A value that begins with
+/// `=` or contains quotes is left unchanged, so that the parser reports the error.
 fn is_plain(value: &str) -> bool {
     !value.is_empty() && !value.starts_with([' ', '=']) && !value.contains(['"', '\n'])
 }

@@ -9,7 +9,7 @@ use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::{Failure, World};
 use crate::http::{Client, LockedKvJson};
 
-/// Width of the names in `-detailed`: the longest name plus six spaces.
+/// Width of the field name column in `-detailed` output: the longest name plus six spaces.
 const NAME_WIDTH: usize = 17;
 
 /// Read a key, or list all keys below a prefix

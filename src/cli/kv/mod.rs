@@ -83,7 +83,7 @@ fn missing_key() -> Failure {
     Failure::new("Error! Missing KEY argument")
 }
 
-/// Whether the condition of a write was met.
+/// Decodes the response to a write: false if its condition, such as `-cas`, was not met.
 fn is_done(answer: Result<Got, ClientError>) -> Result<bool, ClientError> {
     answer.and_then(|got| got.json())
 }

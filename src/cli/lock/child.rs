@@ -27,7 +27,8 @@ impl Child {
         if !passes_stdin {
             command.stdin(Stdio::null());
         }
-        // Only the foreground process group may read from a terminal.
+        // Give the child its own process group, unless it reads from the terminal: only the
+        // foreground process group may do that.
         let has_own_group = !(passes_stdin && io::stdin().is_terminal());
         if has_own_group {
             command.process_group(0);

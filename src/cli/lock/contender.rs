@@ -26,7 +26,8 @@ const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 const TTL: Duration = Duration::from_secs(15);
 /// How long one blocking read waits. As in Consul.
 const WAIT: &str = "15s";
-/// Delay after a failed request, and between attempts during a lock delay.
+/// Delay after a failed request, and between attempts during a lock delay (the time for which a key
+/// cannot be locked after its holder's session has ended).
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Why a lock cannot be used.
@@ -131,7 +132,8 @@ impl Contender {
                 } else if self.try_acquire().await? {
                     return Ok(());
                 } else if let Ok(changed) = timeout(RETRY, self.read(state.index)).await {
-                    // The wait has a time limit because the end of a lock delay changes no key.
+                    // The lock looked free but was refused, perhaps because of a lock delay. The
+                    // read above has a timeout because the end of that delay would not wake it.
                     state = changed?;
                 }
             }
@@ -211,7 +213,8 @@ impl Contender {
             .map(drop)
     }
 
-    /// Reads the state. With an index above 0, it first waits up to [`WAIT`] for a change.
+    /// Reads the lock's current holders. With an index above 0, it first waits up to [`WAIT`] for a
+    /// change.
     async fn read(&self, index: u64) -> Result<LockState, LockError> {
         let (key, after) = (self.key(), index.to_string());
         let mut params = self.server.params();

@@ -40,8 +40,8 @@ impl Founding {
         })
     }
 
-    /// Checks that the proposal is stuck. A proposal that still makes progress must not be
-    /// abandoned, because it could succeed on other servers.
+    /// Checks that the bootstrap proposal is stuck. A proposal that still makes progress must not
+    /// be abandoned, because it could succeed on other servers.
     ///
     /// `Decision::Ask` only gathers information, so in that case the last published status is used.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {

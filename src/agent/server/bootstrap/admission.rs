@@ -52,7 +52,8 @@ impl Founding {
         }
     }
 
-    /// Why this server, which has no cluster, may not be added to one yet.
+    /// Returns why this server may not join a cluster yet: it has not tried all its join sources,
+    /// or it has found more than one cluster.
     fn obstacle(&self) -> Option<String> {
         if !*self.sources_tried.borrow() {
             return Some("not all sources have been heard yet".to_owned());

@@ -1,4 +1,5 @@
-//! Events that may change a bootstrap decision: members, sources, and raft's first commit.
+//! Events that may change a bootstrap decision: changes to the gossip member list, results from
+//! join sources, and raft's first commit.
 
 use std::sync::Arc;
 
@@ -29,7 +30,8 @@ impl Events {
         }
     }
 
-    /// Marks everything that has happened so far as seen. Call it before reading the facts.
+    /// Marks all events so far as seen. Call this before reading the inputs of a bootstrap
+    /// decision.
     pub(super) fn mark(&mut self) {
         self.members.mark_unchanged();
         self.evidence.mark_unchanged();

@@ -12,17 +12,18 @@ use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server,
 use crate::peers::FRESH;
 use crate::types::{Member, RaftId, ServerRole};
 
-/// After this time, the members of an unfinished proposal query each other for its outcome. This is
-/// much longer than the proposer's timeout, so that a slow proposal is not disturbed.
+/// How long an attempt to bootstrap a cluster may stay unresolved before its servers query each
+/// other for the outcome. This is much longer than the proposing server's timeout, so that a slow
+/// attempt is not disturbed.
 const OVERDUE: Duration = Duration::from_secs(4);
 
-/// The outcome of a proposal as last reported by each of its members (`None` if the member did not
-/// respond), and when.
+/// What each server in a bootstrap attempt last reported about the attempt's outcome, and when.
+/// `None` means that the server did not respond.
 pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
 
 impl Founding {
-    /// Records a server's response about the outcome of a proposal, or that it did not respond. A
-    /// response from an unexpected raft id counts as no response.
+    /// Records a server's response about the outcome of a bootstrap attempt, or that it did not
+    /// respond. A response from an unexpected raft id counts as no response.
     pub(super) fn note_fate(&self, server: RaftId, answer: Option<Answer>) {
         let answer = answer.filter(|answer| answer.from == server);
         let fate = answer.and_then(|answer| match answer.says {
@@ -41,8 +42,9 @@ impl Founding {
     /// Collects the inputs of a bootstrap decision.
     pub(super) fn view(&self, ledger_store: &LedgerStore) -> View {
         let fates = lock(&self.fates);
-        // Read `heard_of` before `members`. Gossip moves entries atomically from the former to the
-        // latter, so reading in this order cannot miss a cluster.
+        // Read the clusters known from outside the member list (`heard_of`) before `members`.
+        // Gossip moves entries atomically from the former to the latter, so reading in this order
+        // cannot miss a cluster.
         let called = self.deps.gossip.heard_of();
         let members = self.deps.gossip.members();
         let others = members.iter().filter_map(|member| self.peer(member));

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::bootstrap::{Ledger, Seat, Speech};
 use crate::datadir::{DataDir, DataDirError};
 
-/// Name of the record in the data directory.
+/// Name under which this server's bootstrap state is stored in the data directory.
 pub(crate) const RECORD: &str = "founding";
 
 /// Name of a marker file that exists from just before this server joins a cluster until raft's
@@ -20,14 +20,15 @@ const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 pub(crate) struct LedgerStore {
     dir: DataDir,
     ledger: Ledger,
-    /// When this server made or accepted the current proposal, or the process start if that is
-    /// later.
+    /// When this server proposed or accepted the current bootstrap attempt. After a restart, this
+    /// is the time at which the process started.
     bound_since: Instant,
     speech: watch::Sender<Option<Speech>>,
 }
 
 impl LedgerStore {
-    /// Loads the ledger, and aborts any proposal that this server was preparing before the restart.
+    /// Loads the persisted bootstrap state. If this server was still collecting promises for a new
+    /// cluster when it stopped, that attempt is aborted.
     ///
     /// # Errors
     /// If the record is damaged, or cannot be written.
@@ -50,17 +51,19 @@ impl LedgerStore {
         &self.ledger
     }
 
-    /// Subscribes to the cluster whose raft messages this server accepts.
+    /// Watches which cluster's raft messages this server accepts.
     pub(crate) fn speech(&self) -> watch::Receiver<Option<Speech>> {
         self.speech.subscribe()
     }
 
-    /// Whether the raft state of a failed proposal must be deleted before raft starts.
+    /// Whether an aborted attempt to bootstrap a cluster left raft state behind, which must be
+    /// deleted before raft starts.
     pub(crate) const fn is_wiping(&self) -> bool {
         matches!(self.ledger.seat(), Seat::Wiping(_))
     }
 
-    /// The time since this server made or accepted the current proposal, or since it restarted.
+    /// How long ago this server proposed or accepted the current bootstrap attempt. A restart
+    /// resets this time.
     pub(super) fn bound_for(&self) -> std::time::Duration {
         self.bound_since.elapsed()
     }
@@ -87,7 +90,8 @@ impl LedgerStore {
         Ok(noted.is_some())
     }
 
-    /// Removes the marker, because raft has written data to disk.
+    /// Removes the marker file that says an empty raft log is expected. Call this once raft has
+    /// written to disk.
     ///
     /// # Errors
     /// If the disk write fails.
@@ -95,7 +99,7 @@ impl LedgerStore {
         self.dir.work(|dir| dir.remove(EMPTY_LOG_MARKER)).await
     }
 
-    /// Writes and syncs a new ledger, then makes it the current one.
+    /// Writes and syncs the new bootstrap state (the ledger), then updates the copy in memory.
     ///
     /// # Errors
     /// If the disk write fails; the old ledger stays valid.

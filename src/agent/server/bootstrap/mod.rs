@@ -37,12 +37,12 @@ use facts::Fates;
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
 pub(crate) use ledger::{LedgerStore, RECORD};
 
-/// Timeout for a request about a proposal. It allows for a hundred round trips within a datacenter
-/// and a busy disk.
+/// Timeout for a bootstrap request to another server. It allows for a hundred round trips within a
+/// datacenter and a busy disk.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
-/// How often the decision is re-evaluated when no event arrives.
+/// How often the next bootstrap step is re-evaluated when no event arrives.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long `-bootstrap` waits for the first results of its join sources.
+/// How long a server started with `-bootstrap` waits for the first results of its join sources.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
@@ -222,8 +222,8 @@ impl Founding {
         Ok(())
     }
 
-    /// Persists a decision after re-evaluating it under the ledger lock, because its inputs may
-    /// have changed while the lock was not held.
+    /// Persists the new bootstrap state, but only if deciding again under the lock gives the same
+    /// result. The decision's inputs may have changed while the lock was not held.
     async fn record(&self, ledger: Ledger, change: Change) -> Result<(), BootstrapError> {
         let mut ledger_store = self.ledger_store.lock().await;
         let decided = Decision::Write {
@@ -259,7 +259,7 @@ impl Founding {
         std::future::pending::<()>().await;
     }
 
-    /// Writes the ledger to disk, then publishes the change.
+    /// Writes the new bootstrap state to disk, then publishes the change.
     async fn write(
         &self,
         ledger_store: &mut LedgerStore,
@@ -341,8 +341,8 @@ impl Founding {
         });
     }
 
-    /// Reports why the server waits, and waits until a fact may have changed since `events` was
-    /// marked.
+    /// Publishes why the bootstrap is waiting, then sleeps until an input of the decision may have
+    /// changed since the last call to `Events::mark`.
     async fn wait(&self, said: Said, events: &mut Events) {
         self.publish_status(said);
         tokio::select! {

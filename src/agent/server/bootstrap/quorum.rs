@@ -18,8 +18,8 @@ use crate::why::Said;
 /// How often the voters are checked while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the cluster must be leaderless before voters are reported as missing: enough for three
-/// elections. A dead leader stays in the member list for two more seconds. The total of 5 s is half
-/// of the 10 s within which the correct cause must be reported.
+/// elections. Gossip needs two more seconds to detect a dead leader, so the report is accurate
+/// after 5 s. The requirement is to report the cause of an outage within 10 s.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 impl Founding {

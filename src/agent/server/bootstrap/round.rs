@@ -15,12 +15,13 @@ use crate::raft::Peer;
 use crate::rpc::Pool;
 use crate::types::{ClusterId, RaftId};
 
-/// Timeout for a proposal. It allows for a hundred round trips and an fsync on a slow disk.
+/// Timeout for one attempt to bootstrap a cluster. It allows for a hundred round trips and an fsync
+/// on a slow disk.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
-/// Base of the random backoff after a failed proposal. The upper bound doubles with each
+/// Base of the random backoff after a failed bootstrap attempt. The upper bound doubles with each
 /// consecutive failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// Maximum backoff after a failed proposal.
+/// Maximum backoff after a failed bootstrap attempt.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 impl Founding {
@@ -57,7 +58,8 @@ impl Founding {
         Ok(())
     }
 
-    /// Collects responses until the proposal is decided. Returns true if the cluster was created.
+    /// Collects responses until the bootstrap attempt succeeds or fails. Returns true if the
+    /// cluster was created.
     async fn count(&self, tally: &mut Tally) -> Result<bool, BootstrapError> {
         let until = Instant::now() + ROUND_LIMIT;
         let message = Message::Prepare(tally.proposal().clone());
@@ -84,8 +86,8 @@ impl Founding {
         }
     }
 
-    /// Finishes the round if the proposal is decided. Returns whether the cluster was created, or
-    /// `None` while the outcome is pending.
+    /// Finishes the bootstrap attempt if its outcome is known. Returns whether the cluster was
+    /// created, or `None` while the outcome is pending.
     async fn close(&self, tally: &Tally, is_over: bool) -> Result<Option<bool>, BootstrapError> {
         let mut ledger_store = self.ledger_store.lock().await;
         let view = self.view(&ledger_store);
@@ -111,8 +113,8 @@ impl Founding {
         }
     }
 
-    /// Notifies the other servers that the proposal was aborted, which releases them from their
-    /// promises. A server that misses the message queries the other members later.
+    /// Notifies the other servers that the bootstrap proposal was aborted, which releases them from
+    /// their promises. A server that misses the message queries the other members later.
     async fn broadcast_abort(&self, tally: &Tally) {
         let message = Message::Over(tally.proposal().ballot);
         let told = tally

@@ -25,7 +25,7 @@ pub(crate) struct MemberNodes {
 }
 
 impl MemberNodes {
-    /// Writes everything that the catalogue lacks, in one log entry.
+    /// Registers all missing or outdated member entries in the catalogue, in one log entry.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;
@@ -122,7 +122,7 @@ fn service(server: &ServerRole) -> Service {
     }
 }
 
-/// The node of a member that has not registered itself yet.
+/// Builds a catalogue node from gossip data, for a member that has not registered itself yet.
 fn node(member: &Member) -> NodeInfo {
     let says = &member.says;
     NodeInfo {

@@ -32,8 +32,8 @@ use stale_nodes::StaleNodes;
 
 /// How often a leader checks the health of the servers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shorter interval while there are learners. No event reports that a learner has caught up or
-/// become stable.
+/// How often a leader checks the servers while there are learners. It polls faster then, because no
+/// event reports that a learner has caught up or has been healthy long enough to promote.
 const LEARNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
@@ -95,7 +95,8 @@ impl Reconciler {
         }
     }
 
-    /// Autopilot's settings. The first leader of a cluster stores them.
+    /// Returns autopilot's settings from the replicated state. If there are none yet, as in a new
+    /// cluster, stores and returns this server's initial settings.
     async fn config(&self) -> AutopilotConfig {
         if let Some(entry) = self.raft.state().autopilot().entry() {
             return entry.config.clone();
@@ -162,8 +163,8 @@ impl Reconciler {
         Some(view)
     }
 
-    /// The servers in the member list, except those that are not raft peers yet and fail the TLS
-    /// handshake.
+    /// The servers in the member list that autopilot may consider. A server that fails the TLS
+    /// handshake is excluded, unless it is already a raft peer.
     fn eligible_servers(&self, members: &[Member], status: &Status) -> Vec<Server> {
         let mut servers = servers(members);
         servers.retain(|server| {

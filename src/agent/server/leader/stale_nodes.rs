@@ -27,8 +27,9 @@ pub(crate) struct StaleNodes {
 }
 
 impl StaleNodes {
-    /// Removes nodes that left the cluster, and nodes that gossip has not known for a while because
-    /// the failed member was forgotten or removed by an operator.
+    /// Removes nodes that left the cluster from the catalogue. Also removes nodes that have been
+    /// missing from the member list for a while, which happens when gossip forgets a failed member
+    /// or an operator removes it.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
         if self.is_backing_off() {
             return;

@@ -92,7 +92,7 @@ pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
         error: Box::new(error),
         left: match (was_begun, record.exists()) {
             (true, _) => Left::Earlier,
-            // A write that returned an error may still have succeeded.
+            // `begin` failed, but its write of the recovery record still reached the disk.
             (false, true) => Left::Begun {
                 asking: vec![record],
             },
@@ -166,9 +166,9 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let ledger: Option<Ledger> = dir.load(bootstrap::RECORD).map_err(RecoverError::DataDir)?;
     let ledger = ledger.unwrap_or_default();
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
-    // The ledger alone does not show whether the cluster exists: the process may have crashed after
-    // raft's first commit but before updating the ledger. Any log entry after the first was written
-    // by a leader, and may have been acknowledged.
+    // The bootstrap record (`ledger`) alone does not show whether the cluster exists: the process
+    // may have crashed after raft's first commit but before updating the ledger. Any log entry
+    // after the first was written by a leader, and may have been acknowledged.
     let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
     let is_founded = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
     let cluster = ledger

@@ -13,7 +13,8 @@ use crate::datadir::DataDir;
 use crate::raft::offline::{self, StoredPeer, Upto};
 use crate::types::{ClusterId, RaftId};
 
-/// Name of the record in the data directory. It exists while a recovery is unfinished.
+/// Name of the file in the data directory that holds the plan of a recovery. It exists only while
+/// the recovery is unfinished.
 const RECORD: &str = "recovery";
 
 /// A step of a recovery.
@@ -209,12 +210,12 @@ impl Recovery {
         })
     }
 
-    /// What is on disk after this step failed.
+    /// How far the recovery got on disk, given that `step` failed.
     fn left(&self, step: Step) -> Left {
         let record = record_of(&self.path);
         match step {
             Step::Backup => self.left_begun(record),
-            // A write that returned an error may still have succeeded.
+            // Check the bootstrap record on disk: a write that failed may still have replaced it.
             Step::Ledger if self.is_ledger_old() => self.left_begun(record),
             Step::Ledger | Step::Cluster | Step::Snapshot | Step::Log | Step::File => Left::Half {
                 backup: self.path.join(&self.intent.backup),

@@ -52,7 +52,8 @@ For a single server that is left, `quorate operator raft recover` does the same,
 says first what will be lost, and needs no file.
 ";
 
-/// An entry of the file. Unknown keys are errors: a misspelt `non_voter` would make a voter.
+/// One server in `peers.json`. Unknown keys are errors, because ignoring a misspelt `non_voter`
+/// would make the server a voter.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Entry {
@@ -72,8 +73,8 @@ pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError>
     Ok(())
 }
 
-/// Applies `peers.json`, if there is one. Otherwise creates `peers.info` for later starts. Does
-/// blocking I/O.
+/// Applies `peers.json`, if there is one. Otherwise creates `peers.info`, whose presence shows that
+/// the server has started before. Does blocking I/O.
 pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let info_file = info_file(path);
     if !info_file.exists() {
@@ -189,8 +190,8 @@ fn parse(text: &[u8]) -> Result<Vec<Entry>, RecoverError> {
     Ok(entries)
 }
 
-/// The raft configuration that the entries describe, with the details from the previous
-/// configuration.
+/// Builds the new raft configuration from the entries of `peers.json`. Details that the file lacks,
+/// such as node names, come from the previous configuration.
 fn configuration(entries: Vec<Entry>, stored: &Stored) -> Result<Vec<StoredPeer>, RecoverError> {
     let mut peers: Vec<StoredPeer> = Vec::new();
     for entry in entries {
