@@ -8,8 +8,8 @@ use serde::Deserialize;
 use super::connect::AgentOptions;
 use super::{Failure, World};
 
-/// The id of the check that puts a node into maintenance mode, and the id prefix of such checks for
-/// services.
+/// Maintenance mode is represented by a health check. These are the check's id for a node, and the
+/// prefix of its id for a service.
 const NODE_CHECK: &str = "_node_maintenance";
 const SERVICE_CHECK: &str = "_service_maintenance:";
 

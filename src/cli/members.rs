@@ -12,7 +12,7 @@ use super::table::columns;
 use super::{Failure, World};
 use crate::http::{Client, MemberJson};
 
-/// The names of the status codes, in order.
+/// The names of the member statuses, indexed by the API's numeric status code.
 const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];
 
 /// Columns that are left out in a narrow terminal, least important first. The partition is the same
@@ -101,8 +101,8 @@ impl Members {
         }
     }
 
-    /// The current members for `-watch`. Lines are identified by name and id, because a name may
-    /// pass to another member.
+    /// Fetches the members for one refresh of `-watch`. Each line is keyed by node name and node
+    /// id, because another member may take over a name.
     async fn frame(&self, client: &Client, status: &Regex) -> Result<Frame, Failure> {
         let members = self.fetch(client, status).await?;
         let rows = self.rows(&members);
@@ -115,8 +115,8 @@ impl Members {
         Ok(Frame { parts, lines })
     }
 
-    /// The rows for a terminal. With `-detailed` no column is left out, however narrow the terminal
-    /// is.
+    /// Prepares the table rows for display in a terminal. With `-detailed` no column is left out,
+    /// however narrow the terminal is.
     fn part(&self, rows: Vec<Vec<String>>) -> Part {
         if !self.detailed {
             return Part::Columns {
@@ -135,12 +135,13 @@ impl Members {
     }
 }
 
-/// Sorts by segment, then by name. Servers come first, because `<all>` sorts before every name.
+/// The sort key of a member: segment, then name. Servers come first, because their segment is
+/// `<all>`, which sorts before every other segment.
 fn order(member: &MemberJson) -> (String, String) {
     (tag(member, "segment").to_owned(), member.name.clone())
 }
 
-/// Adds the tags that Consul's command adds: the partition, and a name for the segment.
+/// Adds the tags that `consul members` adds for display: `ap` (the partition) and `segment`.
 fn complete(member: &mut MemberJson) {
     let segment = match (is_server(member), tag(member, "segment")) {
         (true, _) => "<all>",

@@ -63,15 +63,15 @@ const ABOUT: &str = "Joins machines into one cluster, and serves its nodes, serv
 const DONE: u8 = 0;
 /// Failure, or wrong usage.
 const FAILED: u8 = 1;
-/// Nothing matches, or fewer addresses were found than requested.
+/// The exit code if nothing matches, or if fewer addresses were found than requested.
 const NOTHING: u8 = 2;
 /// The agent is not ready (`info -why`).
 const NOT_READY: u8 = 2;
 /// The result of `discover` is incomplete.
 const PARTIAL: u8 = 3;
-/// The command whose options are generated from the table of settings.
+/// The name of the `agent` command, whose options are generated from `config::settings`.
 const AGENT: &str = "agent";
-/// The command whose subcommand has the same options as `agent`.
+/// The name of the `config` command, whose subcommand takes the same options as `agent`.
 const CONFIG: &str = "config";
 /// Unknown command.
 const NO_COMMAND: u8 = 127;
@@ -82,7 +82,8 @@ pub struct World {
     pub out: Out,
     /// Standard input.
     pub stdin: Box<dyn Read + Send>,
-    /// The variables with the prefixes `QUORATE_` and `CONSUL_`, and those for shell completion.
+    /// The environment variables that start with `QUORATE_` or `CONSUL_`, and those for shell
+    /// completion.
     pub env: BTreeMap<String, String>,
 }
 
@@ -242,7 +243,7 @@ fn command() -> clap::Command {
         .subcommand_required(true)
         .arg_required_else_help(true)
         .disable_help_subcommand(true);
-    // clap would otherwise use the documentation of the enum as the description.
+    // Set `about` afterwards, or clap would replace it with the doc comment of `Command`.
     let root = Command::augment_subcommands(root).about(ABOUT);
     let mut root = root
         .subcommand(crate::config::command())
@@ -253,7 +254,8 @@ fn command() -> clap::Command {
 }
 
 impl Command {
-    /// `as_consul` says whether the program was called as `consul`.
+    /// Runs the command and returns its exit code. `as_consul` is true if the program was invoked
+    /// under the name `consul`.
     #[expect(clippy::cognitive_complexity, reason = "one arm for each command")]
     async fn run(self, as_consul: bool, world: &mut World) -> Result<u8, Failure> {
         let done = match self {

@@ -12,7 +12,7 @@ pub struct Out {
     stdout: Box<dyn Write + Send>,
     stderr: Box<dyn Write + Send>,
     is_broken: bool,
-    /// Whether the reader of standard output is gone.
+    /// Checks whether standard output has lost its reader, as when `head` exits in a pipeline.
     is_abandoned: fn() -> bool,
     /// Whether standard output is a terminal.
     is_terminal: bool,
@@ -83,13 +83,13 @@ impl Out {
         self.is_broken |= self.stdout.flush().is_err();
     }
 
-    /// Prints a line of the result. Control characters for terminals are removed, because parts of
-    /// it may come from other agents.
+    /// Prints a line on standard output. Terminal control characters are replaced, because parts of
+    /// the line may come from other agents.
     pub fn line(&mut self, line: impl AsRef<str>) {
         self.raw_line(sanitize(line.as_ref()));
     }
 
-    /// Prints bytes of the result unchanged, and a line end.
+    /// Prints bytes on standard output without sanitizing them, followed by a newline.
     pub(super) fn raw_line(&mut self, bytes: impl AsRef<[u8]>) {
         self.raw(bytes);
         self.raw("\n");

@@ -11,8 +11,8 @@ use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
 /// Ways to ask for the version without a command.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
 
-/// Consul's flag that edits the start-up files of shells. Installation scripts call it, so it
-/// succeeds and shows how to set up completion.
+/// Spellings of the flag with which Consul adds completion to shell start-up files. Installation
+/// scripts use it, so here it succeeds, but only prints how to set up completion.
 const AUTOCOMPLETE: [&str; 2] = ["-autocomplete-install", "--autocomplete-install"];
 
 /// What to print instead of running a command.
@@ -75,7 +75,8 @@ pub(super) fn parse(
             _ => mistake.to_string(),
         };
         let mut lines: Vec<String> = mistakes.iter().map(line).collect();
-        // The values of the agent's flags are checked with the configuration, not by clap.
+        // Report invalid values of `agent` flags too. The configuration loader finds them, because
+        // clap accepts any value for those flags.
         if let Ok(matches) = command.try_get_matches_from_mut(words)
             && let Some(matches) = matches.subcommand_matches(AGENT)
         {
@@ -97,7 +98,7 @@ pub(super) fn parse(
         })
 }
 
-/// The names of the command and subcommands at the beginning of the words.
+/// The subcommand names that a command line starts with: `["kv", "get"]` for `quorate kv get a`.
 pub(super) fn names(command: &Command, words: &[OsString]) -> Vec<String> {
     let mut below = command;
     let mut names = Vec::new();

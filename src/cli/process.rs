@@ -5,7 +5,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Failure;
 
-/// The command for a program and its arguments. With a shell, the words are joined to one script.
+/// Builds the command that runs `words`, a program and its arguments. With `uses_shell`, the words
+/// are joined into one shell script.
 pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
     if uses_shell {
         // As in Consul, the user's shell is preferred: scripts may use its syntax.

@@ -20,14 +20,14 @@ const CUT: &str = "...";
 /// A part of the screen.
 #[derive(Debug, Clone)]
 pub(super) enum Part {
-    /// Lines that are wrapped, so that no text is lost. The following rows are indented.
+    /// Lines that are wrapped if too wide, so that no text is lost. Continuation rows are indented.
     Text {
         /// The lines.
         lines: Vec<String>,
         /// The indentation in columns, at most half of the width.
         indent: usize,
     },
-    /// Lines that are cut, because their beginning matters most.
+    /// Lines that are truncated if too wide, because their beginning matters most.
     Values(Vec<String>),
     /// A table. If it is too wide, columns are left out, and then rows are cut.
     Columns {
@@ -62,7 +62,7 @@ impl Part {
 /// make the terminal scroll.
 pub(super) fn screen(parts: &[Part], foot: &str, (rows, width): (usize, usize)) -> String {
     let mut lines: Vec<String> = parts.iter().flat_map(|part| part.rows(width)).collect();
-    // Below the parts there are an empty line, the footer, and the line with the cursor.
+    // Reserve three rows at the bottom: an empty line, the footer, and the line with the cursor.
     let room = rows.saturating_sub(3).max(1);
     if lines.len() > room {
         let more = lines.len() - (room - 1);
@@ -81,7 +81,7 @@ pub(super) fn screen(parts: &[Part], foot: &str, (rows, width): (usize, usize)) 
     screen
 }
 
-/// The rows as lines, without the columns that have to be left out.
+/// Formats a table, dropping `optional` columns in order while it is wider than `width`.
 fn narrowed(mut rows: Vec<Vec<String>>, optional: &[&str], width: usize) -> Vec<String> {
     let mut optional = optional.iter();
     loop {
@@ -101,12 +101,12 @@ fn narrowed(mut rows: Vec<Vec<String>>, optional: &[&str], width: usize) -> Vec<
     }
 }
 
-/// The characters of a line. Each takes one column.
+/// The characters of a line, sanitized and with tabs expanded. Each counts as one column.
 fn letters(line: &str) -> Vec<char> {
     sanitize_line(&line.replace('\t', TAB)).chars().collect()
 }
 
-/// The beginning of a line, with a mark if it was cut.
+/// Truncates a line to `width` columns. A truncated line ends with the `CUT` marker.
 fn cut(line: &str, width: usize) -> String {
     let letters = letters(line);
     if letters.len() <= width {

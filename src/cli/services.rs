@@ -150,7 +150,8 @@ impl Deregister {
     }
 }
 
-/// The service that the flags describe, or those in the files. All files are checked first.
+/// The service definitions to act on, either from the flags or from `files`. Fails if any file is
+/// invalid.
 fn definitions(
     from_flags: Option<Value>,
     flag: &str,
@@ -173,7 +174,8 @@ fn definitions(
     }
 }
 
-/// A field of a definition, in any spelling; `None` if it is empty.
+/// Reads a string field of a service definition, ignoring case and underscores in the field's name.
+/// `None` if the field is empty.
 fn field(service: &Value, name: &str) -> Option<String> {
     let text = Loose::new(service.clone()).ok()?.text(name).ok()?;
     (!text.is_empty()).then_some(text)

@@ -14,7 +14,7 @@ use crate::http::Client;
 
 /// Delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// How long one blocking read waits: less than the time limit of the client.
+/// The `wait` parameter of each blocking query. It must be below the HTTP client's timeout.
 const WAIT: &str = "60s";
 
 /// Wait for changes and run a program at each
@@ -140,7 +140,7 @@ impl Watch {
             state: self.state.clone().unwrap_or_default(),
             name: self.name.clone().unwrap_or_default(),
             filter: self.filter.clone().unwrap_or_default(),
-            // Staleness and datacenter are set by the options that all reading commands have.
+            // Left unset here, because the shared read options add `-stale` and `-datacenter`.
             is_stale: false,
             datacenter: String::new(),
         }

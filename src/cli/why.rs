@@ -5,8 +5,8 @@ use crate::http::{SourceJson, WhyJson};
 /// The column at which the text of a row begins, after its label.
 pub(super) const INDENT: usize = 11;
 
-/// The full report: a summary line, then the meaning, what is missing, what to do, and the state of
-/// each join source.
+/// The full report on why an agent is not ready: a summary line, an explanation, what is missing,
+/// what to do, and the state of each join source (such as a `retry_join` entry).
 pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
@@ -57,7 +57,7 @@ fn line(source: &SourceJson) -> String {
     parts.concat()
 }
 
-/// A time with one decimal below a minute, otherwise in whole seconds.
+/// Formats a number of seconds: with one decimal if below a minute, otherwise in whole seconds.
 fn seconds(time: f64) -> String {
     if time < 60.0 {
         format!("{time:.1} s")

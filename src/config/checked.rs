@@ -1,4 +1,4 @@
-//! The configuration after all checks: typed, complete, and without contradictions.
+//! The validated configuration: typed, complete, and without contradictions.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -18,8 +18,8 @@ use crate::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 
 with_unset! {
     /// The configuration of an agent. Each field is the setting with the same name in [`SETTINGS`],
-    /// which documents flags and defaults. New settings add fields, so get a value from
-    /// [`load`](super::load) and change it, instead of listing all fields.
+    /// which documents flags and defaults. Future versions will add fields, so avoid struct
+    /// literals: get a value from [`load`](super::load) and modify it.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Config {
         /// Name of this node; by default the host name.
@@ -47,28 +47,29 @@ with_unset! {
         pub mode: Mode = Mode::Client,
         /// `-bootstrap`: form a cluster alone, without asking other servers. Only on a server.
         pub bootstrap: bool,
-        /// How many servers form the cluster together: 1 to 64, and only on a server without
-        /// `bootstrap`. Unlike `bootstrap`, the value 1 waits for listed servers that do not
-        /// answer.
+        /// How many servers bootstrap the cluster together: 1 to 64. Only set on a server without
+        /// `bootstrap`. The value 1 differs from `bootstrap`: the server still waits for
+        /// unresponsive servers that its join sources list.
         pub bootstrap_expect: Option<u32>,
         /// Which servers must respond before a cluster is bootstrapped.
         pub bootstrap_safety: BootstrapSafety = BootstrapSafety::Majority,
         /// The join sources as written: addresses, names, or checked `provider=...` strings. They
         /// may contain credentials: show them only with [`Config::describe`].
         pub retry_join: Texts,
-        /// Maximum delay between two attempts to join through one source; above zero.
+        /// Maximum delay between two join attempts through the same `retry_join` entry; above zero.
         pub retry_interval: Duration,
-        /// The number of attempts before giving up; `None` for no limit.
+        /// The number of join attempts before giving up; `None` for no limit.
         pub retry_max: Option<u32>,
         /// More join sources, with the same meaning as `retry_join`.
         pub start_join: Texts,
-        /// Join the members of the last run even after a leave.
+        /// At startup, rejoin the previously known members even if this agent had left the cluster.
         pub rejoin_after_leave: bool,
-        /// How long a failed member stays in the list; at least 8 h if it comes from a file.
+        /// How long a failed member stays in the member list. Configuration files cannot set less
+        /// than 8 h.
         pub reconnect_timeout: Duration,
         /// The gossip key.
         pub encrypt: Option<GossipKey>,
-        /// Keys with which messages are only decrypted: at most 8, without duplicates and without
+        /// Additional gossip keys, used only to decrypt: at most 8, all distinct and different from
         /// `encrypt`. Empty if `encrypt` is not set.
         pub encrypt_accept: Vec<GossipKey>,
         /// If a gossip key is set, refuse unencrypted gossip.
@@ -83,19 +84,19 @@ with_unset! {
         pub tls: TlsBlocks,
         /// `tls.https` and the `ca_path` of each block.
         pub tls_extras: TlsExtras,
-        /// The address of gossip and the server port.
+        /// The address that gossip and the server's RPC port listen on.
         pub bind_addr: IpAddr = Ipv4Addr::UNSPECIFIED.into(),
-        /// The address of gossip: `serf_lan`; `None` for `bind_addr`.
+        /// The setting `serf_lan`, which overrides `bind_addr` for gossip.
         pub serf_lan_addr: Option<IpAddr>,
-        /// The address at which others reach this agent. It is never unspecified.
+        /// The address at which other agents reach this agent. Never `0.0.0.0` or `::`.
         pub advertise_addr: IpAddr = Ipv4Addr::UNSPECIFIED.into(),
-        /// Further addresses of this node by name, for the catalogue.
+        /// Additional addresses of this node in the catalogue, keyed by a tag such as `wan`.
         pub tagged_addresses: BTreeMap<String, String>,
         /// The default addresses for the HTTP API and DNS.
         pub client_addrs: Vec<IpAddr>,
-        /// The addresses of the HTTP API: `addresses.http`; `None` for `client_addrs`.
+        /// The setting `addresses.http`, which overrides `client_addrs` for the HTTP API.
         pub http_addrs: Option<Vec<ApiAddress>>,
-        /// The addresses of the API over TLS: `addresses.https`; `None` for `client_addrs`.
+        /// The setting `addresses.https`, which overrides `client_addrs` for the HTTPS API.
         pub https_addrs: Option<Vec<ApiAddress>>,
         /// Owner and mode of the unix sockets.
         pub unix_sockets: UnixSockets,
@@ -119,7 +120,7 @@ with_unset! {
         pub check_output_max_size: usize,
         /// Do not store the output of checks.
         pub discard_check_output: bool,
-        /// Checks use the CA and the certificate of the server port.
+        /// Whether health checks use the same CA and certificate as RPC between agents.
         pub enable_agent_tls_for_checks: bool,
         /// Minimum TTL of a session.
         pub session_ttl_min: Duration,
@@ -135,7 +136,7 @@ with_unset! {
         pub autopilot: AutopilotConfig,
         /// How long open requests may continue when this server leaves or stops.
         pub leave_drain_time: Duration,
-        /// A server that was away for longer does not start; at least 6 hours.
+        /// A server refuses to start if it has been offline for longer than this; at least 6 hours.
         pub server_rejoin_age_max: Duration,
         /// Leave on SIGTERM.
         pub leave_on_terminate: bool,
@@ -159,8 +160,8 @@ with_unset! {
 }
 
 impl Config {
-    /// Every setting with its value, by its name in files. Secrets and credentials are masked.
-    /// Blocks are objects, as in a JSON file.
+    /// All settings and their values, with the names and nesting of a JSON configuration file.
+    /// Secrets and credentials are redacted.
     pub fn describe(&self) -> Value {
         let mut shown = Map::new();
         for setting in SETTINGS {
@@ -180,15 +181,15 @@ impl Config {
         SETTINGS.iter().filter(differs).collect()
     }
 
-    /// The TLS settings for the server port: `tls.internal_rpc`, completed by `tls.defaults`.
+    /// The TLS settings for the server port: `tls.internal_rpc`, falling back to `tls.defaults`.
     pub fn tls_of_rpc(&self) -> tls::Settings {
         let domain = self.dns.domain.trim_end_matches('.');
         let server_name = format!("server.{}.{domain}", self.datacenter);
         self.tls.of_rpc(&self.tls_extras, self.mode, server_name)
     }
 
-    /// The certificates of the API: those of `tls.https`, with the values of `tls.defaults` where
-    /// it has none. Empty if the HTTPS port is off or has no certificate.
+    /// The TLS settings for the HTTPS API: `tls.https`, falling back to `tls.defaults`. Empty if
+    /// the HTTPS port is off or has no certificate.
     pub fn tls_of_https(&self) -> tls::Settings {
         let settings = self.tls.of_https(&self.tls_extras);
         let is_served = self.https_port.is_some() && settings.cert_file.is_some();
@@ -199,7 +200,7 @@ impl Config {
         }
     }
 
-    /// The CA that checks trust, and the certificate that they send.
+    /// The TLS client settings for health checks: the CA to trust and the certificate to present.
     pub fn tls_of_checks(&self) -> tls::Caller {
         if !self.enable_agent_tls_for_checks {
             return tls::Caller::default();
@@ -239,7 +240,7 @@ impl Config {
         SocketAddr::new(self.bind_addr, self.ports.server)
     }
 
-    /// The effective addresses of HTTPS or of HTTP.
+    /// The listen addresses for HTTPS if `is_tls`, otherwise for HTTP. Defaults to `client_addrs`.
     pub(super) fn api_addrs(&self, is_tls: bool) -> Vec<ApiAddress> {
         let own = if is_tls {
             &self.https_addrs
@@ -347,7 +348,8 @@ pub enum Mode {
 words! {
     /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
-        /// More than half of all servers that may exist must consent.
+        /// More than half of all potential servers must agree to bootstrap (rule 5 of
+        /// `docs/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

@@ -9,7 +9,7 @@ use super::mask;
 use super::settings::{self, Kind, Setting};
 use crate::types::{Address, parse_switch};
 
-/// Ids and names of flags that are not settings.
+/// The flags that do not correspond to a setting. Each string is both the clap id and the name.
 const DEV: &str = "dev";
 const CONFIG_FILE: &str = "config-file";
 const CONFIG_DIR: &str = "config-dir";
@@ -112,14 +112,15 @@ pub(super) struct CommandLine {
     pub(super) format: Option<String>,
     /// The strings of `-hcl`, in the order given.
     pub(super) fragments: Vec<String>,
-    /// The given settings, in the order of the table.
+    /// The settings that were given as flags, with their values, in the order of `settings::all`.
     pub(super) flags: Vec<(&'static Setting, String)>,
     /// The positional arguments.
     pub(super) extra: Vec<String>,
 }
 
 impl CommandLine {
-    /// Reads the matches of [`command()`]. Flags of another command count as absent.
+    /// Extracts the flags that clap parsed for [`command()`]. If `matches` belongs to another
+    /// command, the flags that it does not define count as absent.
     pub(super) fn from_matches(matches: &ArgMatches) -> Self {
         let flags = settings::all().flat_map(|setting| {
             let texts = setting
@@ -137,8 +138,8 @@ impl CommandLine {
         }
     }
 
-    /// The error for positional arguments. As in Go, the first one ends flag parsing, so later
-    /// flags were not read.
+    /// The error to report if there are positional arguments. As in Go, the first positional
+    /// argument ends flag parsing, so any flags after it were not read.
     pub(super) fn extra_error(&self) -> Option<ConfigError> {
         let first = self.extra.first()?;
         let extra = self.extra.join(" ");
@@ -151,7 +152,8 @@ impl CommandLine {
             .find(|(_, text)| text.starts_with("provider=") && !text.contains(char::is_whitespace));
         let (arguments, hint) =
             if let Some((setting, query)) = query.filter(|_| first.contains('=')) {
-                // Mask the query as a whole, because the provider determines which keys are secret.
+                // The arguments look like the rest of an unquoted `provider=...` string. Rejoin it
+                // before redacting, because the provider determines which keys are secret.
                 let shown = mask::query(&format!("{query} {extra}"));
                 let shown = shown
                     .strip_prefix(query.as_str())

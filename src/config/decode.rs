@@ -21,11 +21,11 @@ pub(super) struct ShapeError {
     pub(super) found: String,
 }
 
-/// Values with their places, or the first one with the wrong type.
+/// The decoded values, each with where it was set, or an error for the first with a wrong type.
 type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 
-/// Converts a value to layers: one for a scalar, one for each element of a list and each pair of a
-/// map, and none for `null`.
+/// Splits a setting's value into pieces that each become a figment layer: one for a scalar, one per
+/// list element or map entry, and none for `null`.
 pub(super) fn decode(setting: &Setting, tree: Tree, place: &Place) -> Decoded {
     match (setting.kind, tree) {
         (_, Tree::Null) => Ok(Vec::new()),
@@ -120,7 +120,7 @@ fn shape(tree: &Tree, place: &Place) -> ShapeError {
     }
 }
 
-/// A value for an error, with credentials masked.
+/// Formats a value for an error message, with credentials redacted.
 pub(super) fn show(tree: &Tree) -> String {
     match tree {
         Tree::Null => "null".to_owned(),

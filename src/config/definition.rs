@@ -1,4 +1,4 @@
-//! Blocks whose content is checked elsewhere, such as the definition of a service.
+//! Converts configuration blocks that other modules validate, such as service definitions.
 
 use std::collections::btree_map::Entry as Place;
 
@@ -9,8 +9,8 @@ use super::syntax::{Entry, Tree};
 /// Keys whose value is always a list of blocks, even if a file has only one.
 const LISTS: [&str; 4] = ["checks", "paths", "services", "upstreams"];
 
-/// Converts a block to a value. `null` is omitted, and blocks with the same name are merged, unless
-/// the name is that of a list.
+/// Converts a parsed block to a figment value, omitting `null`. Repeated blocks are merged into
+/// one, except that those named in `LISTS` are collected in a list.
 pub(super) fn value(tree: Tree) -> Value {
     match tree {
         Tree::Null => Value::from(Dict::new()),
@@ -38,7 +38,8 @@ fn block(entries: Vec<Entry>) -> Dict {
         if tree == Tree::Null {
             continue;
         }
-        // If two `check` blocks were merged, they would become one check with the fields of both.
+        // Put a repeated `check` block into `checks`. Otherwise the two blocks would be merged into
+        // one check with the fields of both.
         let key = if key == "check" && dict.contains_key(&key) {
             "checks".to_owned()
         } else {
@@ -46,7 +47,7 @@ fn block(entries: Vec<Entry>) -> Dict {
         };
         let found = match (LISTS.contains(&key.as_str()), value(tree)) {
             (true, one @ Value::Dict(..)) => Value::from(vec![one]),
-            // Tools that convert HCL to JSON write each block as a list of one.
+            // Unwrap a list of one block, which is how HCL-to-JSON converters write a block.
             (false, Value::Array(_, mut one)) if matches!(one[..], [Value::Dict(..)]) => {
                 one.remove(0)
             }

@@ -122,7 +122,7 @@ pub enum ConfigError {
         /// The settings with their places.
         from: String,
     },
-    /// No address could be chosen. The first sentence is Consul's.
+    /// No IP address could be selected for the agent. The message starts with Consul's wording.
     #[error("{text}; {hint}")]
     Address {
         /// What is wrong.
@@ -144,8 +144,8 @@ pub enum ConfigError {
         /// The words, without secrets.
         arguments: String,
     },
-    /// A setting that only Consul has. Version 0.1 reported this error; today the table of settings
-    /// says how each such setting is handled.
+    /// A setting that only Consul has. Only version 0.1 returned this error; `config::settings` now
+    /// defines how each such setting is handled.
     #[error("{place}: invalid config key {key}: Consul has this setting, quorate does not")]
     NotHere {
         /// Where it was set.
@@ -191,7 +191,7 @@ impl ConfigError {
         )
     }
 
-    /// The setting that was probably meant by an unknown name.
+    /// For an unknown setting name, the setting that the user probably meant.
     pub(super) const fn meant(&self) -> Option<&'static str> {
         match self {
             Self::UnknownKey { nearest, .. } => *nearest,

@@ -15,12 +15,12 @@ use super::{Config, QueryCheck, load_given, mask};
 pub struct Explained {
     /// Its name in files.
     pub key: &'static str,
-    /// Its value as JSON, with secrets and credentials masked.
+    /// The setting's value as JSON, with secrets and credentials redacted.
     pub value: Value,
-    /// The files with line and column, the flags or the default from which it came; empty if it was
+    /// Where the value came from: file positions, flags or the default. Empty if the setting was
     /// derived from other settings or has no value.
     pub from: Vec<String>,
-    /// Why it has no effect, if it has none.
+    /// If the setting has no effect, an explanation of why.
     pub note: Option<String>,
 }
 

@@ -22,8 +22,8 @@ pub(super) struct Found {
     format: Format,
 }
 
-/// Finds the files. A directory stands for its files with known extensions, sorted by name. If a
-/// format is given, every file is read in that format.
+/// Expands `paths` to configuration files. A directory yields its files with known extensions,
+/// sorted by name. If a format is given, every file is read in that format.
 pub(super) fn find(paths: &[PathBuf], format: Option<Format>, report: &mut Report) -> Vec<Found> {
     let mut found = Vec::new();
     for path in paths {
@@ -61,7 +61,7 @@ fn find_in_dir(
     for path in paths.into_iter().filter(|path| !path.is_dir()) {
         match format.or_else(|| format_of(&path)) {
             Some(format) => found.push(Found { path, format }),
-            // Packages keep the environment variables of the systemd unit in this file.
+            // Skip without a warning: Consul's packages put the systemd unit's environment here.
             None if path.ends_with("consul.env") => {}
             None => report.warn(format!(
                 "skipping file {}, extension must be .hcl, .json or .toml, or config format must \

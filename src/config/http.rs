@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
-/// The prefix of a unix socket among addresses.
+/// The prefix that marks a listen address as a unix socket path.
 pub(super) const UNIX: &str = "unix://";
 
 /// Maximum size of a write in bytes, regardless of the configuration; raft accepts no larger
@@ -69,7 +69,7 @@ pub struct HttpConfig {
     pub response_headers: BTreeMap<String, String>,
     /// Prefixes of paths that are refused.
     pub block_endpoints: Vec<String>,
-    /// The networks that may write; empty for all.
+    /// The client networks from which write requests are allowed; empty allows all.
     pub allow_write_from: Vec<IpNet>,
     /// Whether `?cached` uses the cache.
     pub use_cache: bool,
@@ -93,7 +93,7 @@ pub struct HttpConfig {
 }
 
 impl Default for HttpConfig {
-    /// The same values as in the table of settings.
+    /// The same defaults that `SETTINGS` declares.
     fn default() -> Self {
         Self {
             response_headers: BTreeMap::new(),

@@ -2,7 +2,8 @@
 
 use crate::types::{Address, AddressError};
 
-/// One entry. It has no `Debug`, because a query may contain credentials.
+/// An entry of `retry_join` or `start_join`. It has no `Debug`, because a `provider=...` string may
+/// contain credentials.
 pub(crate) enum JoinSource<'a> {
     /// A `provider=...` string, for a [`QueryCheck`](super::QueryCheck) or the providers to parse.
     Query(&'a str),
@@ -11,12 +12,12 @@ pub(crate) enum JoinSource<'a> {
 }
 
 impl<'a> JoinSource<'a> {
-    /// As in Consul, every entry that contains `provider=` is a query.
+    /// Whether an entry is a cloud discovery query. As in Consul, any entry with `provider=` is.
     pub(super) fn is_query(entry: &str) -> bool {
         entry.contains("provider=")
     }
 
-    /// Fails if the entry is neither a query nor a valid address.
+    /// Fails if the entry is neither a `provider=...` string nor a valid address.
     pub(crate) fn parse(entry: &'a str) -> Result<Self, AddressError> {
         if Self::is_query(entry) {
             return Ok(Self::Query(entry));

@@ -16,17 +16,17 @@ use super::report::Report;
 use super::settings::{self, Setting};
 use super::syntax::{Entry, Tree};
 
-/// Maximum number of values from all sources: far more than there are settings, and few enough to
-/// merge them one by one quickly.
+/// Maximum number of values from all files and flags together: far more than there are settings,
+/// and few enough to merge them one by one quickly.
 const GIVEN_MAX: usize = 4096;
 
-/// Names for a single definition, and the lists to which they belong.
+/// Keys that define a single service or check, each with the list setting that it is added to.
 const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks")];
 
 /// An old setting that enables ACLs if it is present, as in Consul.
 const ACL_DATACENTER: &str = "acl_datacenter";
 
-/// One value of a setting, or an element of its list, or a pair of its map.
+/// A figment layer that holds a single value of a setting: a scalar, list element or map entry.
 pub(super) struct Given {
     setting: &'static Setting,
     value: Value,
@@ -59,7 +59,7 @@ impl<'r> Layers<'r> {
         }
     }
 
-    /// The layers in their order, and the report.
+    /// Returns the layers in merge order, and the report with the errors and warnings so far.
     pub(super) fn finish(self) -> (Vec<Given>, &'r mut Report) {
         (self.given, self.report)
     }
@@ -69,8 +69,8 @@ impl<'r> Layers<'r> {
         self.report
     }
 
-    /// Adds all entries of a document. If it has both the old and the new name of a setting, the
-    /// new one wins, so it is added last.
+    /// Adds all entries of a configuration document. Entries with deprecated names are added first,
+    /// so that the current name wins if a setting appears under both.
     pub(super) fn take_entries(&mut self, entries: Vec<Entry>, place: &Place) {
         let mut current = Vec::new();
         let mut acls_on = None;

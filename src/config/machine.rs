@@ -12,15 +12,15 @@ use ring::digest::{SHA512, digest};
 use super::template::{self, Flags, Interface, is_in};
 use crate::types::NodeId;
 
-/// What the checks need to know about a machine.
+/// The host name and network interfaces from which address settings and defaults are resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Machine {
     /// The host name, if there is one.
     pub(super) host_name: Option<String>,
     /// The addresses of its interfaces, as the system lists them.
     pub(super) interfaces: Vec<Interface>,
-    /// Whether this is a placeholder for an arbitrary machine. Templates that match no interface
-    /// then still produce an address.
+    /// Whether this is a placeholder for an arbitrary machine. If so, an address template such as
+    /// `{{ GetPrivateIP }}` produces an address even if it matches no interface.
     pub(super) is_placeholder: bool,
 }
 
@@ -40,8 +40,8 @@ impl Machine {
         }
     }
 
-    /// A placeholder machine, with a name and one address of each kind. For checking files that
-    /// will be used on another machine.
+    /// A placeholder machine with a name, a private IPv4 address and a public IPv6 address. Used to
+    /// validate files that are meant for another machine.
     pub(super) fn any() -> Self {
         let addrs: [IpAddr; 2] = [
             Ipv4Addr::new(10, 0, 0, 1).into(),
@@ -61,7 +61,8 @@ impl Machine {
         }
     }
 
-    /// Expands the templates in a string. The result is blank if no interface matches.
+    /// Expands the address templates in a string, such as `{{ GetPrivateIP }}`. A template that
+    /// matches no interface expands to nothing.
     ///
     /// # Errors
     /// What is wrong with a template, worded to follow "KEY = VALUE" in a message.
@@ -140,8 +141,9 @@ impl Machine {
     }
 }
 
-/// The interface of the default route with the lowest metric. In the kernel's table, a line has the
-/// interface's name, destination and mask in hexadecimal, and the metric in the seventh column.
+/// The interface of the default route with the lowest metric. `routes` is the kernel's routing
+/// table. Its columns include the interface (1st), the metric (7th), and the destination (2nd) and
+/// netmask (8th) in hexadecimal.
 fn default_interface(routes: &str) -> Option<&str> {
     let route = |line: &'_ str| -> Option<(u32, usize)> {
         let columns: Vec<&str> = line.split_whitespace().collect();

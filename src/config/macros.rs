@@ -1,8 +1,8 @@
 //! Macros that declare the types of a configuration.
 
-/// Declares a struct and its function `unset`, which returns the value that the table of settings
-/// starts from: each field has the value after its `=`, or else its type's default. `unset` is not
-/// a public `Default`, because its result is not a valid configuration.
+/// Declares a struct and its constructor `unset`, which returns the value before any setting is
+/// applied. Each field starts with the expression after its `=`, or else its type's default.
+/// `unset` is not a public `Default`, because its result is not a valid configuration.
 macro_rules! with_unset {
     (@value) => { Default::default() };
     (@value $value:expr) => { $value };
@@ -15,7 +15,8 @@ macro_rules! with_unset {
         }
 
         impl $name {
-            /// `None` if a placeholder fails to parse, which is a bug.
+            /// The value before any setting is applied. `None` if a field's initial value fails to
+            /// parse, which is a bug.
             pub(super) fn unset() -> Option<Self> {
                 Some(Self { $($field: with_unset!(@value $($value)?),)+ })
             }
@@ -23,7 +24,7 @@ macro_rules! with_unset {
     };
 }
 
-/// Declares an enum whose values are written as words.
+/// Declares an enum for a setting that takes one of several keywords, such as `"majority"`.
 macro_rules! words {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)+ }) => {
         $(#[$doc])*

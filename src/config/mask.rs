@@ -6,7 +6,7 @@ pub(super) const HIDDEN: &str = "hidden";
 /// Maximum length of a value in an error message, in characters.
 const BRIEF_CHARS_MAX: usize = 100;
 
-/// Like [`query`], and shortened to fit on a line.
+/// Redacts credentials as [`query`] does, then shortens the result to fit on a line.
 pub(super) fn brief(text: &str) -> String {
     let shown = query(text);
     if shown.chars().count() <= BRIEF_CHARS_MAX {

@@ -1,4 +1,4 @@
-//! The merged values of all sources, each with its place.
+//! The settings merged from defaults, files and flags, each with where it was set.
 
 use figment::Figment;
 use figment::value::Value;
@@ -49,7 +49,8 @@ impl Merged {
         source.map_or_else(|| "default".to_owned(), ToString::to_string)
     }
 
-    /// The places of a setting: several for a list or map, and none if it was not given.
+    /// Where a setting was set, such as a file position or a flag. A list or map may have several
+    /// origins; a setting that was not given has none.
     pub(super) fn places(&self, key: &str) -> Vec<String> {
         let mut places = Vec::new();
         let elements: Vec<&Value> = match self.find(key) {

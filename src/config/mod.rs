@@ -62,8 +62,8 @@ use place::Place;
 use report::Report;
 use syntax::{Format, Tree};
 
-/// Checks a `provider=...` string without a lookup. The error says what is wrong, and contains no
-/// credentials.
+/// A function that validates a `provider=...` string without contacting the provider. The error
+/// says what is wrong, and contains no credentials.
 pub type QueryCheck = fn(&str) -> Result<(), String>;
 
 /// A configuration and its warnings.
@@ -117,7 +117,7 @@ pub fn load_files(
 pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, ConfigErrors> {
     let given = CommandLine {
         paths: paths.to_vec(),
-        // `data_dir` is the only required setting. Nothing is stored in this directory.
+        // Supply a dummy `data_dir`, the only required setting. Nothing is stored there.
         fragments: vec!["data_dir = \"/\"".to_owned()],
         ..CommandLine::default()
     };
@@ -185,7 +185,7 @@ fn take_defaults(dev: bool, layers: &mut Layers<'_>) {
     }
 }
 
-/// Adds the sources in their order: flags for lists, files, other flags, `-hcl`.
+/// Adds the settings in merge order: flags of list settings, files, all other flags, then `-hcl`.
 fn take_sources(given: CommandLine, layers: &mut Layers<'_>) {
     let (lists, others): (Vec<_>, Vec<_>) = given
         .flags

@@ -1,4 +1,4 @@
-//! Where a value came from, as it is shown to the operator.
+//! Where a setting's value came from (a default, flag or file), as shown to the operator.
 
 use std::fmt;
 

@@ -17,9 +17,9 @@ impl Report {
         self.errors.push(error);
     }
 
-    /// Removes errors that may only follow from earlier ones: a missing or contradicting setting
-    /// may be in a source that could not be read, or have a misspelt name. `found` is the number of
-    /// errors before the values were checked.
+    /// Removes errors that may be mere side effects of earlier ones. For example, a setting may
+    /// seem missing or contradictory because a file was unreadable or a name was misspelt. `found`
+    /// is the number of errors that were reported before the values were validated.
     pub(super) fn drop_consequences(&mut self, found: usize) {
         let checked = self.errors.split_off(found.min(self.errors.len()));
         let is_partial = self.errors.iter().any(ConfigError::hides_settings);

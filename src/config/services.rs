@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-/// Services, checks and watches from files, in their order, not yet checked. The keys are those of
-/// the files: `snake_case`, and single blocks are objects.
+/// Services, checks and watches from configuration files, in file order and not yet validated. Keys
+/// keep their `snake_case` spelling, and a single block is a JSON object, not a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Definitions {
     /// From `service` and `services`.

@@ -5,7 +5,7 @@
 pub struct TelemetryConfig {
     /// Host and port of a statsd server.
     pub statsd: Option<String>,
-    /// Host and port of a server that supports tags, such as Datadog's agent.
+    /// Host and port of a statsd server that supports tags, such as Datadog's agent.
     pub dogstatsd: Option<String>,
     /// Tags for every value that is sent to the `dogstatsd` server, each as `name:value`.
     pub dogstatsd_tags: Vec<String>,
@@ -42,7 +42,8 @@ impl TelemetryConfig {
         }
     }
 
-    /// Whether a metric is shown. The longest matching filter decides; `-` wins a tie.
+    /// Whether a metric passes `prefix_filter`. The longest matching prefix decides. If that prefix
+    /// is both allowed and blocked, the metric is blocked.
     pub(crate) fn allows(&self, name: &str) -> bool {
         let matching = self.prefix_filter.iter().filter_map(|rule| {
             let (sign, prefix) = rule.split_at_checked(1)?;

@@ -29,8 +29,8 @@ pub struct TlsExtras {
     pub https_ca_path: Option<PathBuf>,
 }
 
-/// A block in `tls`, with `None` for missing settings. Each field is the setting with the same
-/// name.
+/// A block such as `tls.defaults` or `tls.https`. Each field is the setting with the same name, or
+/// `None` if the block omits it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsBlock {
     /// File with the CA's certificates.
@@ -50,9 +50,9 @@ pub struct TlsBlock {
 }
 
 impl TlsBlocks {
-    /// The settings of the server port: those of its own block, completed by the defaults.
-    /// `verify_server_hostname` implies `verify_outgoing`. A client has no server port, so
-    /// `verify_incoming` has no effect on it.
+    /// The TLS settings of the server port: `tls.internal_rpc`, falling back to `tls.defaults`.
+    /// `verify_server_hostname` implies `verify_outgoing`. A client agent has no server port, so it
+    /// ignores `verify_incoming`.
     pub(super) fn of_rpc(
         &self,
         extras: &TlsExtras,
@@ -73,7 +73,7 @@ impl TlsBlocks {
         }
     }
 
-    /// The settings for the API over TLS, which only accepts connections.
+    /// The TLS settings for the HTTPS API. They cover incoming connections only.
     pub(super) fn of_https(&self, extras: &TlsExtras) -> tls::Settings {
         tls::Settings {
             verify_outgoing: false,
@@ -82,7 +82,7 @@ impl TlsBlocks {
         }
     }
 
-    /// A block and its `ca_path`, with the values of `tls.defaults` where it has none.
+    /// Builds one port's TLS settings from its block and `ca_path`, falling back to `tls.defaults`.
     fn of_port(
         &self,
         own: &TlsBlock,

@@ -1,4 +1,5 @@
-//! The three backends of a data directory: a real directory, a store, and memory.
+//! The three backends of a data directory: a real directory, a `Store` such as a simulated disk,
+//! and memory.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -12,7 +12,7 @@ use super::DataDirError;
 pub(super) const BYTES_MAX: usize = 1 << 20;
 /// The file used to lock the directory.
 const LOCK: &str = "lock";
-/// Owner only, because the directory holds sensitive data.
+/// The mode of the data directory: owner only, because it holds sensitive data.
 const DIR_MODE: u32 = 0o700;
 /// The same mode as Consul's `node-id` file.
 const FILE_MODE: u32 = 0o600;
@@ -36,8 +36,8 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
                 });
             }
             Ok(_usable) => return Ok(()),
-            // If a regular file is in the way, a later iteration reaches that ancestor and reports
-            // it.
+            // The path does not exist, so try its parent. If an ancestor is a regular file, a later
+            // iteration reports it.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -200,7 +200,7 @@ fn replace(
         .mode(FILE_MODE)
         .open(&temp_path)
         .map_err(failed("create", &temp_path))?;
-    // A temporary file left by a crash would otherwise keep its old mode.
+    // Set the mode explicitly, because a temporary file left by a crash would keep its old mode.
     new.set_permissions(Permissions::from_mode(FILE_MODE))
         .and_then(|()| new.write_all(bytes))
         .and_then(|()| sync(&new))

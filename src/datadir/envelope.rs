@@ -1,4 +1,4 @@
-//! The on-disk format of a record: version, checksum, value.
+//! The format of the `.record` files in the data directory: version, checksum, value.
 //!
 //! One byte of format version, 32 bytes of SHA-256 over version and value, then the value in
 //! postcard. Later formats must keep this header. The checksum detects torn and corrupt files; it

@@ -82,7 +82,8 @@ pub enum DataDirError {
         /// What is wrong with the value.
         why: &'static str,
     },
-    /// A raft log exists, but the file with the raft id of its owner is missing.
+    /// A raft log exists, but the `raft-id` file, which identifies the server it belongs to, is
+    /// missing.
     #[error(
         "{} holds a raft log, but the raft-id file that belongs to it is gone; restore it from a \
          backup of this same agent, or empty {} to start as a new agent",
@@ -97,7 +98,8 @@ pub enum DataDirError {
     },
 }
 
-/// Advice for a damaged file. Some files are only caches or extra checks and can be removed.
+/// Advice to the operator about a damaged file. Some files can simply be deleted, because they only
+/// serve as a cache or as an additional safeguard.
 fn advice(path: &Path) -> &'static str {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("peers.record") => {

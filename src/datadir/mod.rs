@@ -180,8 +180,8 @@ impl DataDir {
         Ok(id)
     }
 
-    /// Returns the stored raft id, or generates and stores a new id. An id and its log belong
-    /// together, so no id is generated if a log already exists.
+    /// Returns the stored raft id, or generates and stores a new id. A raft log must never be used
+    /// under a new id, so no id is generated if a log already exists.
     ///
     /// # Errors
     ///
@@ -257,8 +257,8 @@ impl DataDir {
         self.store(LEFT, &false)
     }
 
-    /// The servers to contact at startup: the stored ones, or none after a leave unless
-    /// `rejoin_after_leave` is set.
+    /// The stored servers, to contact at startup. Empty if the agent has left the cluster and
+    /// `rejoin_after_leave` is false.
     ///
     /// # Errors
     ///
@@ -275,7 +275,8 @@ impl DataDir {
         Ok(self.load(LEFT)?.unwrap_or(false))
     }
 
-    /// Records that the agent has left the cluster.
+    /// Stores that the agent has left the cluster, so that by default it does not contact the
+    /// stored servers at its next start.
     ///
     /// # Errors
     ///
@@ -284,7 +285,8 @@ impl DataDir {
         self.store(LEFT, &true)
     }
 
-    /// Reads a record; `None` if it was never stored. The name is a plain file name.
+    /// Reads the value in the file `<name>.record`; `None` if it was never stored. `name` must be a
+    /// plain file name.
     ///
     /// # Errors
     ///

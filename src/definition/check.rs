@@ -25,7 +25,7 @@ pub struct CheckDefinition {
     pub notes: String,
     /// The id of the service that the check belongs to; empty for a node-level check.
     pub service_id: String,
-    /// The state until the first result; critical if not set.
+    /// The check's health state until its first result; critical if not set.
     pub status: Option<Health>,
     /// How the check's state is determined.
     pub probe: Probe,
@@ -47,7 +47,7 @@ pub struct CheckDefinition {
 pub struct RunLimits {
     /// Successful runs before the check is passing.
     pub before_passing: u32,
-    /// Failed runs before the check is a warning.
+    /// Number of consecutive failures before the check's state becomes `warning`.
     pub before_warning: u32,
     /// Failed runs before the check is critical.
     pub before_critical: u32,
@@ -334,7 +334,7 @@ impl CheckDefinition {
         Ok(check)
     }
 
-    /// The check as it is in the catalogue before its first run.
+    /// Builds the check's initial catalogue entry, which applies until its first run.
     pub fn check(&self) -> Check {
         let written = |time: Duration| {
             if time.is_zero() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// How the state of a check is determined.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Probe {
-    /// A client reports the state, and must report again within this time.
+    /// The application reports the check's state itself, and must report again within this time.
     Ttl(Duration),
     /// The status code of an HTTP response.
     Http(HttpProbe),
@@ -35,7 +35,7 @@ pub enum Probe {
         /// Use TLS.
         tls: Option<ProbeTls>,
     },
-    /// The state of another service, or of a node.
+    /// The check mirrors the health of another service, or of a node.
     Alias {
         /// The node's name; empty for this node.
         node: String,
@@ -92,7 +92,7 @@ pub struct ProbeTls {
 }
 
 impl Probe {
-    /// The name of this type in Consul's API.
+    /// The name of this check type in Consul's API, such as `http`.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Ttl(_) => "ttl",

@@ -13,10 +13,10 @@ use crate::types::Loose;
 /// The default timeout of an HTTP handler.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What to watch, as written by the user. Which fields are used depends on the type.
+/// What to watch, as written by the user. Which fields are used depends on `kind`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Watched {
-    /// `key`, `keyprefix`, `services`, `nodes`, `service`, `checks` or `event`.
+    /// The watch type: `key`, `keyprefix`, `services`, `nodes`, `service`, `checks` or `event`.
     pub kind: String,
     /// The key.
     pub key: String,
@@ -134,15 +134,16 @@ impl Seen {
         self.index
     }
 
-    /// Records a response and its index. Returns the handler's input, or `None` if the content is
-    /// unchanged.
+    /// Remembers a response and its index, to detect the next change. Returns the input for the
+    /// watch's handler, or `None` if the content is unchanged.
     pub fn news(&mut self, watched: &Watched, index: u64, answer: Value) -> Option<Value> {
         if self.answer.is_some() && index == self.index {
             return None;
         }
         let known = std::mem::replace(&mut self.index, index);
         if index < known {
-            // If the index decreases, the state was replaced, for example by a restore.
+            // Start over: a lower index means that the cluster's state was replaced, for example by
+            // a snapshot restore.
             self.index = 0;
         }
         let answer = watched.shape(answer);
@@ -171,7 +172,7 @@ fn since(known: u64, events: Value) -> Value {
     events.into_iter().skip(past).collect()
 }
 
-/// The index of an event: the XOR of the two halves of its id.
+/// The blocking-query index that identifies a user event: the XOR of the two halves of its UUID.
 fn index_of(id: &str) -> Option<u64> {
     let bits = u128::from_str_radix(&id.replace('-', ""), 16).ok()?;
     u64::try_from((bits >> 64) ^ (bits & u128::from(u64::MAX))).ok()

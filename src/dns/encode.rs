@@ -18,8 +18,8 @@ const UDP_BYTES_MAX: u16 = 65_535 - 68;
 /// Maximum number of answer records over UDP for a client without EDNS, even if `udp_answer_limit`
 /// is higher. Matches Consul.
 const UDP_ANSWERS_MAX: usize = 8;
-/// The size of the smallest record, in bytes: a pointer to the name, type, class, TTL, length and
-/// an IPv4 address.
+/// The size of the smallest record, in bytes. That is an A record: compressed name, type, class,
+/// TTL, data length and IPv4 address.
 const RECORD_BYTES_MIN: usize = 16;
 /// The TC bit, in the third byte of the header: the response is truncated.
 const IS_TRUNCATED: u8 = 0b10;
@@ -85,7 +85,7 @@ fn write_part(
     message.authorities.clear();
     let answers = std::mem::take(&mut message.answers);
     let mut additionals = std::mem::take(&mut message.additionals);
-    // Drop node metadata first, so that it doesn't take space from answer records.
+    // Drop the TXT records (node metadata) first, so that they take no space from answer records.
     additionals.retain(|record| !matches!(record.data, RData::TXT(_)));
     let keep = |message: &mut Message, count: usize| {
         message.answers = answers.iter().take(count).cloned().collect();

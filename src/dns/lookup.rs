@@ -16,7 +16,7 @@ use super::responder::Responder;
 use super::target::{self, Target};
 use crate::state::{Answer, Instance, Query};
 
-/// The name of the service under which the servers are registered.
+/// The service name under which the cluster's servers are registered in the catalogue.
 const SERVERS: &str = "consul";
 /// Maximum number of host names that are resolved for one response.
 const HOSTS_MAX: usize = 8;
@@ -154,8 +154,8 @@ impl Responder {
         }
     }
 
-    /// The addresses of a host, with the aliases that lead to them: from the catalogue if the name
-    /// is in the domain, otherwise from the recursors.
+    /// Resolves a host name to its address records and any CNAME records on the way. Uses the
+    /// catalogue for names in the agent's domain, and the upstream name servers for all others.
     fn addresses_of(&self, host: Name, kind: RecordType, steps: u8) -> BoxFuture<'_, Vec<Record>> {
         async move {
             let Some((zone, labels)) = self.zone(&host) else {

@@ -19,7 +19,7 @@ const TEXT_BYTES_MAX: usize = 255;
 /// can answer any query.
 const NAME_SERVERS_MAX: usize = 3;
 
-/// A query, and the settings that its records depend on.
+/// A DNS query, with the settings needed to build the records of its response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Question<'a> {
     /// The domain that the name is in.
@@ -206,7 +206,7 @@ pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
         }
         Endpoint::Address(_) | Endpoint::Host(_) => {}
     }
-    // As in Consul, ANY returns the metadata even next to a CNAME.
+    // As in Consul, an ANY query gets the metadata TXT records even if the answer has a CNAME.
     if matches!(question.kind, RecordType::TXT | RecordType::ANY) {
         records
             .answers

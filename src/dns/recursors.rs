@@ -71,7 +71,8 @@ impl Recursors {
         None
     }
 
-    /// The addresses of a host, with the aliases that lead to them; empty if there are none.
+    /// Resolves a host name to its address records and any CNAME records on the way. Empty if there
+    /// are none.
     pub(super) async fn addresses(&self, host: &Name, kind: RecordType) -> Vec<Record> {
         if self.is_empty() {
             return Vec::new();
@@ -121,7 +122,7 @@ async fn exchange_datagrams(to: SocketAddr, question: &[u8]) -> io::Result<Vec<u
     socket.connect(to).await?;
     socket.send(question).await?;
     loop {
-        // The buffer for the longest datagram is allocated only once a datagram has arrived.
+        // Wait for a datagram first, so that pending queries do not each hold a 64 KiB buffer.
         socket.readable().await?;
         let mut answer = vec![0; usize::from(u16::MAX)];
         match socket.try_recv(&mut answer) {

@@ -9,7 +9,7 @@ pub(super) enum Fault {
     /// The message isn't a query. It is dropped, because otherwise two servers could respond to
     /// each other forever.
     NoQuestion,
-    /// The message is answered with this response code.
+    /// The query is rejected, and the client gets this error code.
     Refused(ResponseCode),
 }
 
@@ -26,8 +26,8 @@ pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
         return Err(Fault::Refused(ResponseCode::NotImp));
     }
     let counts = [[q0, q1], [a0, a1], [n0, n1], [r0, r1]].map(u16::from_be_bytes);
-    // A zone transfer (IXFR) query has one authority record; EDNS and a signature are two
-    // additional records.
+    // Require one question and no answers. Allow one authority record, which a zone transfer (IXFR)
+    // query has, and two additional records, for EDNS and a signature.
     if !matches!(counts, [1, 0, 0..=1, 0..=2]) {
         return Err(Fault::Refused(ResponseCode::FormErr));
     }

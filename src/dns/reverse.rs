@@ -26,8 +26,8 @@ struct Reading {
 }
 
 impl Names {
-    /// Looks up the name of an address. `read` fetches all names. It is skipped if a concurrent
-    /// call has completed a read that began after this call did.
+    /// Looks up the name of an address, calling `read` to fetch all names. If a concurrent lookup
+    /// has completed a fetch that started after this call did, its result is reused instead.
     ///
     /// # Errors
     /// Returns the errors of `read`.

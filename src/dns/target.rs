@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`. Consul's
-/// unsupported kinds are listed too, so that `web.query.consul` isn't parsed as something else.
+/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`. Kinds that
+/// only Consul supports are listed too, so that `web.query.consul` isn't parsed as something else.
 const KINDS: &[&str] = &[
     "service", "node", "addr", "query", "connect", "virtual", "ingress",
 ];
@@ -68,8 +68,8 @@ fn service(parts: &[String]) -> Target {
     if let [name, tag] = parts
         && let (Some(name), Some(tag)) = (name.strip_prefix('_'), tag.strip_prefix('_'))
     {
-        // RFC 2782 requires a protocol, and most clients write `tcp`; any other word there is a
-        // tag.
+        // In `_web._tcp`, the second label is the protocol that RFC 2782 requires. Most clients
+        // write `tcp`, so treat any other word there as a service tag.
         let tag = Some(tag).filter(|tag| !["tcp", ""].contains(tag));
         return Target::Service {
             name: name.to_owned(),

@@ -24,7 +24,8 @@ pub(super) struct Zone {
 }
 
 impl Zone {
-    /// `None` if the names would be too long for DNS: 63 bytes for a label, 255 in all.
+    /// Builds the zone; `None` if its subdomains exceed the DNS limits of 63 bytes per label or 255
+    /// bytes per name.
     pub(super) fn new(domain: &str, datacenter: &Datacenter) -> Option<Self> {
         let name = host_name(domain)?;
         let local = below(datacenter.as_str(), &name)?;
@@ -55,12 +56,12 @@ impl Zone {
         Some(labels.map(text).collect())
     }
 
-    /// The name of a node; `None` if it would be too long for DNS.
+    /// The DNS name of a node, such as `web1.node.dc1.consul`; `None` if it would be too long.
     pub(super) fn node(&self, node: &str) -> Option<Name> {
         below(node, &self.nodes)
     }
 
-    /// The name of a service; `None` if it would be too long for DNS.
+    /// The DNS name of a service, such as `web.service.dc1.consul`; `None` if it would be too long.
     pub(super) fn service(&self, service: &str) -> Option<Name> {
         below(service, &self.services)
     }

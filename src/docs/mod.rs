@@ -47,7 +47,7 @@ pub mod compatibility {}
 )]
 pub mod settings {}
 
-/// Every reason code: what it means, and what to do.
+/// The codes with which an agent explains its status: what each means, and what to do.
 #[doc = include_str!("codes.md")]
 pub mod codes {}
 

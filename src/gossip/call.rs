@@ -1,4 +1,4 @@
-//! The TCP connections that the state machine asks its driver to open.
+//! The TCP connections that the gossip state machine asks its I/O driver to open.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,8 @@ pub(crate) enum Call {
     ExchangeWith(SocketAddr, NodeId),
     /// A push/pull with a suspected member, to find out whether it is alive.
     CheckSuspect(Identity),
-    /// A push/pull with a member at the address that it had before this agent restarted.
+    /// A push/pull with a member at the address that it had before this agent restarted. Checks
+    /// whether the member still runs there before its new address is accepted.
     CheckHome(SocketAddr, NodeId),
 }
 
@@ -27,8 +28,8 @@ pub(crate) enum Partner {
     Own,
 }
 
-/// Agents to start a push/pull with at the next tick. Only the latest agent of each kind is kept,
-/// so that a flood of datagrams does not become a flood of connections.
+/// Agents to exchange member lists with (push/pull) at the next tick. Each field keeps only the
+/// latest agent, so that a flood of datagrams does not become a flood of connections.
 #[derive(Debug, Default)]
 pub(crate) struct FollowUps {
     /// An agent that sent a datagram but is not in the member list, because its announcement was

@@ -20,13 +20,13 @@ pub struct GossipConfig {
     /// Where to listen, over UDP and TCP; port 8301 by default in the agent. Port 0 takes any
     /// port that is free for both.
     pub bind: SocketAddr,
-    /// This agent's announcement. `gossip_addr` is the advertised address; a port of 0 in it is
-    /// replaced by the bound port.
+    /// What this agent tells other members about itself. `gossip_addr` is the advertised address; a
+    /// port of 0 in it is replaced by the bound port.
     pub announcement: Announcement,
     /// The encryption keys; `None` for unencrypted gossip.
     pub keys: Option<Keys>,
-    /// The addresses of members before this agent restarted. If one of them appears at another
-    /// address, its old address is checked first.
+    /// The addresses that members had before this agent restarted. If a member appears at a new
+    /// address, the agent first checks whether it still runs at the old one.
     pub homes: Vec<(NodeId, SocketAddr)>,
     /// If set, an agent without a cluster id defers incoming joins from cluster members until
     /// [`Gossip::open`](super::Gossip::open), so that its own join sources take priority.
@@ -54,12 +54,13 @@ pub struct Tuning {
     /// The interval between probes of a random member. Default 1 s (memberlist's `ProbeInterval`).
     /// A shorter interval detects failures sooner; each probe costs two datagrams.
     pub probe_period: Duration,
-    /// How long a direct probe may take before others are asked to probe too; shorter than the
-    /// period. Default 500 ms (memberlist's `ProbeTimeout`).
+    /// How long a direct probe may take before other members are asked to probe too; shorter than
+    /// `probe_period`. Default 500 ms (memberlist's `ProbeTimeout`).
     pub probe_timeout: Duration,
-    /// The suspicion timeout for a member whose host is unreachable. It grows beyond 64 members,
-    /// and while this agent is overloaded. Default 2 s: half of memberlist's, because the suspect
-    /// is also pinged and checked over TCP.
+    /// How long a member whose host is unreachable stays suspected before it is declared failed.
+    /// The timeout is longer in clusters of over 64 members, and also while this agent is
+    /// overloaded. Default 2 s: half of memberlist's, because the suspect is also pinged and
+    /// checked over TCP.
     pub suspicion: Duration,
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,

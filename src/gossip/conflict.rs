@@ -45,7 +45,7 @@ impl ConflictKind {
     }
 }
 
-/// One side of a conflict, as far as it is known.
+/// One of the two agents in a conflict, such as a duplicate node name. Details may be unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Party {
     /// The agent's gossip address, or the source address of its datagram.
@@ -58,7 +58,8 @@ pub struct Party {
     pub datacenter: Option<Datacenter>,
     /// The agent's cluster id; `None` if it has no cluster yet, or if only a datagram was seen.
     pub cluster: Option<ClusterId>,
-    /// The generation of the agent's process; unknown when only a datagram was seen.
+    /// The agent's generation, which increases with each restart; unknown when only a datagram was
+    /// seen.
     pub generation: Option<u64>,
 }
 
@@ -110,9 +111,9 @@ impl fmt::Display for Party {
 /// The member that refused this agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefusedBy {
-    /// The other party of the conflict, which is therefore alive.
+    /// The conflicting agent itself sent the refusal, which proves that it is alive.
     Other,
-    /// A third member, which has the other party in its list.
+    /// A third member sent the refusal, because the conflicting agent is in its member list.
     Third,
 }
 
@@ -121,13 +122,14 @@ pub enum RefusedBy {
 pub struct Conflict {
     /// What the two agents disagree about.
     pub kind: ConflictKind,
-    /// The agent that found the conflict, or the member it already had in its list.
+    /// The party that `theirs` conflicts with: either the agent that detected the conflict, or a
+    /// member already in that agent's list.
     pub ours: Party,
     /// The agent that was refused.
     pub theirs: Party,
-    /// Whether `ours` is the agent that found the conflict.
+    /// Whether `ours` is the agent that detected the conflict, rather than a member in its list.
     pub own: bool,
-    /// The member that refused this agent; `None` if this agent refused. Not sent on the wire.
+    /// Who refused this agent; `None` if this agent refused the other one. Not sent on the wire.
     #[serde(skip)]
     pub refused_by: Option<RefusedBy>,
 }
@@ -157,7 +159,7 @@ impl Conflict {
         key(self) == key(other) && (mine == theirs || mine.is_none() || theirs.is_none())
     }
 
-    /// Whether more than the address of the other party is known.
+    /// Whether `theirs` is identified by its node id, and not only by its address.
     pub(crate) const fn is_named(&self) -> bool {
         self.theirs.node_id.is_some()
     }

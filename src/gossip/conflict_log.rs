@@ -18,7 +18,7 @@ const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 pub struct SeenConflict {
     /// The conflict.
     pub conflict: Conflict,
-    /// When the conflict was first seen with its current `refused_by`.
+    /// When the conflict was first seen. Reset whenever `conflict.refused_by` changes.
     pub first_seen: Instant,
     /// When the conflict last occurred.
     pub last_seen: Instant,
@@ -35,8 +35,8 @@ pub(crate) struct ConflictLog {
 }
 
 impl ConflictLog {
-    /// Records a conflict and returns it. If the other party is known only by address, its details
-    /// are filled in from an earlier occurrence where possible.
+    /// Adds a conflict to this log and returns it. If the other party is known only by address, its
+    /// details are filled in from an earlier occurrence where possible.
     pub(crate) fn note(&mut self, conflict: Conflict, now: Instant) -> Conflict {
         let known = self.seen.iter().position(|s| s.conflict.is_same(&conflict));
         let mut seen = match known {
@@ -52,8 +52,8 @@ impl ConflictLog {
         if conflict.is_named() || !seen.conflict.is_named() {
             let told = seen.conflict.refused_by;
             seen.conflict = conflict;
-            // A refusal by the other party proves that it is alive; a later refusal by a third
-            // member must not hide that.
+            // Keep `RefusedBy::Other`, which proves that the conflicting agent is alive, even if a
+            // third member refuses this agent later.
             if told == Some(RefusedBy::Other) {
                 seen.conflict.refused_by = told;
             }

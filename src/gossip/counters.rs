@@ -15,8 +15,8 @@ pub struct Counters {
     /// The local health score (from the Lifeguard extension of SWIM), based on how late timers
     /// fire: 0 is healthy, 8 is the worst.
     pub health_score: u8,
-    /// This agent has no cluster id and has found two clusters, so it joins neither and sends no
-    /// datagrams.
+    /// Whether this agent has found two clusters while it has no cluster id. If so, it joins
+    /// neither and sends no datagrams.
     pub is_torn: bool,
     /// Whether a gossip encryption key is set.
     pub encrypted: bool,

@@ -17,7 +17,7 @@ use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
 use crate::config::parse_duration;
 
-/// The exit code if the program failed, with `-child-exit-code`.
+/// The exit code of `lock` if `-child-exit-code` is set and the child program failed.
 const CHILD_FAILED: u8 = 2;
 
 /// Run a program while holding a lock
@@ -122,7 +122,7 @@ impl Lock {
         // As in Consul, zero means no limit.
         let timeout = self.timeout.filter(|time| !time.is_zero());
         let acquiring = async {
-            // A free lock is acquired however short the time limit is.
+            // Try once before the timer starts, so that even a tiny timeout acquires a free lock.
             if contender.try_acquire().await? {
                 return Ok(true);
             }

@@ -1,4 +1,4 @@
-//! `operator bootstrap abandon`: an operator ends a bootstrap that cannot finish.
+//! `operator bootstrap abandon`: cancels a stuck attempt to bootstrap a cluster.
 
 use bytes::Bytes;
 

@@ -73,13 +73,13 @@ fn rows(servers: &[RaftServerJson]) -> Vec<Vec<String>> {
     rows
 }
 
-/// The last log index of a server; `None` if the answering server does not know it. A leader knows
-/// it for all servers that answered it.
+/// The last log index of `server`; `None` if the server that handled the request does not know it.
+/// The leader knows the index of every server that has responded to it.
 fn last_index(server: &RaftServerJson) -> Option<u64> {
     Some(server.last_index).filter(|index| *index > 0)
 }
 
-/// How many log entries a server is behind, if both indexes are known.
+/// How many log entries `server` is behind the leader, if the last index of both is known.
 fn trail(server: &RaftServerJson, leader: Option<&RaftServerJson>) -> Option<String> {
     let leader = leader.filter(|_| !server.leader)?;
     let lacks = last_index(leader)?.saturating_sub(last_index(server)?);

@@ -81,7 +81,7 @@ impl TransferLeader {
         params.extend(self.id.as_deref().map(|id| ("id", id)));
         let path = "/v1/operator/raft/transfer-leader";
         let asked = client.post(path, "", &params, Bytes::new()).await;
-        // Consul has this spelling, and scripts search for it.
+        // The misspelling "transfering" is Consul's. Keep it, because scripts search for it.
         asked.map_err(Failure::context("Error transfering leadership"))?;
         world.out.line("Success");
         Ok(())

@@ -31,7 +31,7 @@ pub(in crate::cli) struct Recover {
 }
 
 impl Recover {
-    /// Prints the plan, and carries it out if asked.
+    /// Prints the recovery plan, and carries it out if `--apply` was given.
     pub(in crate::cli) fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |error: recover::RecoverError| {
             Failure::new(format!("Error recovering: {}", chain(&error)))

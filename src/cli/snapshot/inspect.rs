@@ -1,4 +1,4 @@
-//! `snapshot inspect`: what a snapshot holds, without an agent. It never shows values.
+//! `snapshot inspect`: summarizes a snapshot file. It needs no agent, and never prints KV values.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -35,7 +35,7 @@ pub(in crate::cli) struct Inspect {
     kvfilter: Option<String>,
 }
 
-/// Number and encoded bytes of entries, by name.
+/// The count and total encoded size in bytes of snapshot entries, per entry type or key prefix.
 #[derive(Debug, Default)]
 struct Tally(BTreeMap<String, (usize, usize)>);
 
@@ -89,7 +89,8 @@ impl Inspect {
     }
 }
 
-/// The types have Consul's names: `Register` counts nodes, services and checks.
+/// Counts the entries of each type, under Consul's type names. For example, `Register` covers
+/// nodes, services and checks.
 fn by_type(state: &State) -> Tally {
     let mut tally = Tally::default();
     let prefix = String::new();

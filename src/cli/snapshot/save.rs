@@ -61,11 +61,11 @@ impl Save {
 
     /// Returns the index of the snapshot.
     async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
-        // The rename would replace a device such as /dev/stdout.
+        // Refuse a device such as /dev/stdout: renaming the download to `path` would replace it.
         if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
             return Err(io::Error::other("not a regular file"));
         }
-        // The values in a snapshot may be secrets.
+        // Make the file readable only by its owner, because a snapshot may contain secrets.
         let mut options = File::options();
         let mut file = options
             .write(true)
@@ -86,7 +86,8 @@ impl Save {
         Ok(archive.meta.index)
     }
 
-    /// The path with the values that `-append-filename` selects inserted before its extension.
+    /// The path to save to. Values selected by `-append-filename` go before the extension, as in
+    /// `backup-dc1.snap`.
     async fn path(&self, client: &Client, given: &Path) -> Result<PathBuf, ClientError> {
         if self.append_filename.is_empty() {
             return Ok(given.to_owned());

@@ -22,8 +22,8 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Parses entries until the closing brace of the block that begins at `opened`, or until the
-    /// end.
+    /// Parses entries up to the closing brace of the block that begins at `opened`. At the top
+    /// level, parses to the end of the input.
     fn entries(
         &mut self,
         depth: usize,

@@ -82,7 +82,7 @@ fn list(
     }
 }
 
-/// Reads the comma or the closing character after an item. Returns whether it was the closing one.
+/// Consumes the comma or closing bracket after an item. Returns true if the list or object ended.
 fn is_last(
     cursor: &mut Cursor<'_>,
     closing: &str,

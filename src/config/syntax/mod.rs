@@ -70,7 +70,7 @@ pub(super) enum Tree {
     Text(String),
     /// Values in order, each with its position.
     List(Vec<(Position, Self)>),
-    /// Keys in order. A key may occur more than once.
+    /// A block's entries, in document order. A key may occur more than once.
     Block(Vec<Entry>),
 }
 
@@ -117,8 +117,8 @@ impl Format {
         })
     }
 
-    /// The usual causes of a syntax error in text that was copied from a web page or a word
-    /// processor.
+    /// A hint for the syntax error at `spot`, if it is typical of text that was copied from a web
+    /// page or a word processor.
     fn cause(self, text: &str, spot: Position) -> Option<&'static str> {
         let (_, line) = (1..).zip(text.lines()).find(|(at, _)| spot.line.eq(at))?;
         let rest = (1..)

@@ -1,11 +1,11 @@
-//! Properties for any string: no panic, the same result for JSON as `serde_json`, and values can be
-//! read back.
+//! Property tests for the parsers: no input causes a panic, JSON parses as it does with
+//! `serde_json`, and values survive a round trip.
 
 use proptest::prelude::*;
 
 use super::{Format, Tree};
 
-/// Strings that are almost valid, made of pieces of the three formats.
+/// Generates almost valid documents from fragments of HCL, JSON and TOML.
 fn almost() -> impl Strategy<Value = String> {
     let piece = prop::sample::select(vec![
         "a", "\"b\"", "=", "{", "}", "[", "]", ",", ":", "1", "-0x1f", "1.5e3", "true", "null",

@@ -143,7 +143,7 @@ fn join(list: &[Interface], by: &str, between: &str) -> Result<String, String> {
     Ok(texts.collect::<Result<Vec<_>, _>>()?.join(between))
 }
 
-/// An attribute; empty if there is no interface.
+/// The interface attribute named `by`, such as `address`; empty if there is no interface.
 fn attribute(by: &str, one: Option<&Interface>) -> Result<String, String> {
     let read: fn(&Interface) -> String = match by.to_lowercase().as_str() {
         "address" | "host" => |one| one.addr.to_string(),
@@ -227,7 +227,8 @@ fn select(
     Ok(list)
 }
 
-/// What a flag requires of the interface, and of its address.
+/// A condition in a template's `flags` filter, such as `up` or `forwardable`: the interface flags
+/// that it requires, and a test for the address.
 type Flag = (Option<Flags>, Option<fn(IpAddr) -> bool>);
 
 fn flag(word: &str) -> Option<Flag> {

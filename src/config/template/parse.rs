@@ -17,7 +17,7 @@ pub(super) enum Node {
     Each(Pipeline, Vec<Self>),
 }
 
-/// Commands, each of which gets the result of the previous one.
+/// The commands of a template pipeline, `a | b`. Each gets the result of the previous one.
 pub(super) type Pipeline = Vec<Vec<Term>>;
 
 /// A term in a command.
@@ -81,7 +81,7 @@ fn push_text(nodes: &mut Vec<Node>, text: &str, trim_start: bool, trim_end: bool
     }
 }
 
-/// Splits a string at the closing braces. Braces in quotes do not count.
+/// Splits a string at the `}}` that closes a template action. Braces in quotes do not count.
 fn cut_action(text: &str) -> Result<(&str, &str), String> {
     let mut quote = None;
     let mut is_escaped = false;

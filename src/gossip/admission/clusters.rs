@@ -10,11 +10,13 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
-/// How long a cluster is remembered after the last contact. Idle join sources are queried every
-/// five minutes, so a cluster is forgotten only after two consecutive lookups have missed it.
+/// How long a cluster is remembered after the last contact. Even when idle, the agent queries its
+/// join sources (such as `retry_join` entries) every five minutes. So a cluster is forgotten only
+/// after two consecutive lookups have missed it.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
-/// One member of each cluster, and the time of the last contact.
+/// The clusters that this agent has been in contact with while it had no cluster id. Holds one
+/// member of each, and the time of the last contact.
 #[derive(Debug, Default)]
 pub(super) struct MetClusters(BTreeMap<ClusterId, (Record, Instant)>);
 

@@ -11,10 +11,12 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::{MemberList, Record};
 use crate::types::{Announcement, ClusterId};
 
-/// Maximum number of records kept per member list. The rest arrive with the next push/pull.
+/// Maximum number of members kept per deferred list. The rest arrive with the next push/pull (full
+/// exchange of member lists).
 const RECORDS_MAX: usize = 64;
 
-/// The newest deferred member list from each cluster.
+/// Received member lists that are not merged until this agent's own join sources (such as
+/// `retry_join` entries) return a result. Only the newest list from each cluster is kept.
 #[derive(Debug, Default)]
 pub(super) struct Deferred(BTreeMap<ClusterId, MemberList>);
 
@@ -29,7 +31,8 @@ impl Deferred {
         }
     }
 
-    /// Defers a single announcement, unless a member list from its cluster is already deferred.
+    /// Defers one member's announcement (its description of itself), unless a member list from its
+    /// cluster is already deferred.
     pub(super) fn add(&mut self, says: Announcement, renewal: u32) {
         if says.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
             let (from, others) = (Record::alive(says, renewal), Vec::new());

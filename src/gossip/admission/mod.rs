@@ -26,10 +26,12 @@ use crate::types::{Announcement, ClusterId, NodeId, Role};
 /// small limit is enough.
 const CLUSTERS_MAX: usize = 4;
 
-/// What an agent without a cluster id knows about existing clusters, beyond its member list.
+/// Keeps an agent that has no cluster id yet from joining the wrong cluster. Tracks the clusters
+/// that it has been in contact with, and holds member lists that arrived too early to merge.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// The deferred member lists; `Some` until the agent's own join sources have returned a result.
+    /// Received member lists that wait to be merged. `Some` until the agent's own join sources
+    /// (such as `retry_join` entries) have returned a result.
     deferred: Option<Deferred>,
     met: MetClusters,
     /// The result of the last [`Self::is_ambiguous`].
@@ -54,9 +56,9 @@ impl Admission {
         self.deferred.is_some() && list.cluster().is_none()
     }
 
-    /// Defers a cluster's member list and returns `None` if this agent is still waiting for its
-    /// join sources. Otherwise returns the list for merging. A list from a sender with this agent's
-    /// node id is never deferred, because both agents have to learn of the conflict.
+    /// Returns `theirs` if it can be merged now. Holds it back and returns `None` if it comes from
+    /// a cluster while this agent is still waiting for its join sources. A list from a sender with
+    /// this agent's node id is never deferred, because both agents have to learn of the conflict.
     pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
         let is_early = self.is_deferring(list)
             && theirs.from.says.node_id != list.own().node_id
@@ -89,8 +91,9 @@ impl Admission {
         self.was_ambiguous
     }
 
-    /// The clusters known from push/pulls, deferred lists and the announcements held in
-    /// `table.claims`. Empty once this agent has a cluster id.
+    /// The clusters that this agent knows to exist: from push/pulls, from deferred member lists,
+    /// and from announcements held back because a member's address changed (`table.claims`). Empty
+    /// once this agent has a cluster id.
     pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
         if table.list.own().cluster.is_some() {
             return BTreeSet::new();
@@ -103,7 +106,8 @@ impl Admission {
         clusters
     }
 
-    /// Remembers the cluster of a push/pull partner, unless it is in another datacenter.
+    /// Remembers the cluster of a push/pull partner, so that an agent without a cluster id notices
+    /// when it has found two clusters. Ignores partners in other datacenters.
     pub(crate) fn meet(&mut self, now: Instant, list: &List, partner: &Record) {
         if list.own().cluster.is_none() && partner.says.datacenter == list.own().datacenter {
             self.met.add(now, partner);
@@ -181,7 +185,8 @@ impl Admission {
             }
         }
         if table.pending.spread.contains(&partner) {
-            // The partner is new, so the members in its list may not know this agent either.
+            // Gossip this agent's own announcement too: the partner is new, so the members in its
+            // list may not know this agent yet.
             table.pending.spread.push(table.list.own().node_id);
         }
         Ok(())
@@ -225,8 +230,8 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     }
 }
 
-/// Builds a record from one party of a conflict. The record is incomplete, so it is never added to
-/// the member table.
+/// Builds a member record from one party of a conflict, in order to remember that party's cluster.
+/// The record is incomplete, so it is never added to the member table.
 fn as_record(party: &Party) -> Option<Record> {
     let says = Announcement {
         node_id: party.node_id?,
