@@ -190,8 +190,9 @@ impl<S: Service> Shared<S> {
         }
     }
 
-    /// Reads the peer's hello and sends ours. Responds even on a cluster conflict or version
-    /// mismatch, so that the peer can report the cause. Returns `None` on a cluster conflict.
+    /// Reads the peer's hello (its handshake message) and sends ours. Responds even if the peer has
+    /// another cluster id or protocol version, so that it can report the cause. Returns `None` if
+    /// the peer is in another cluster.
     async fn handshake(
         &self,
         stream: Stream,
@@ -215,8 +216,8 @@ impl<S: Service> Shared<S> {
     }
 
     /// Detects whether the peer uses TLS, and performs the TLS handshake if so. If our TLS settings
-    /// do not allow the peer's choice, notifies the peer and fails. Returns the first byte of the
-    /// peer's hello, and the stream.
+    /// do not allow the peer's choice, notifies the peer and fails. Returns the stream and the byte
+    /// already read from it, which starts the peer's RPC handshake message.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
         let first = hello::first(&mut stream).await?;

@@ -97,7 +97,7 @@ impl Dialler {
         };
         requests.close();
         while let Some(request) = requests.recv().await {
-            // Sending fails only if the request was cancelled, so ignore the error.
+            // Delivering the error fails only if the caller has cancelled its request.
             drop(request.reply.send(Err(error.clone())));
         }
     }

@@ -14,11 +14,12 @@ use super::frame::{Frame, HEAD_BYTES};
 const HEADS: usize = 64;
 
 /// A connection with at least this many requests in flight counts as busy, and batches its writes.
-/// Raft traffic alone stays below this, with at most two.
+/// Raft alone never makes a connection busy: it has at most two requests in flight.
 const BUSY_FROM: usize = 4;
 
-/// Yields on a busy connection, so that other tasks can queue frames before the next write. tokio
-/// runs a newly woken task first, so without yielding each frame would cost a system call.
+/// Yields if the connection has many open requests, so that other tasks can add their frames to the
+/// next write. Otherwise each frame would cost a system call: queueing a frame wakes the writing
+/// task, and tokio runs a newly woken task first.
 pub(super) async fn let_others_queue(open_requests: usize) {
     if open_requests >= BUSY_FROM {
         tokio::task::yield_now().await;
@@ -28,11 +29,13 @@ pub(super) async fn let_others_queue(open_requests: usize) {
 /// A queue of frames waiting to be written.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
-    /// Alternating headers and payloads, none empty. The first may be partly written.
+    /// The queued frame headers and payloads, in order. No chunk is empty. The first chunk may
+    /// already be partly written.
     chunks: VecDeque<Bytes>,
     /// The total length of `chunks`, in bytes.
     bytes: usize,
-    /// When bytes were last written, or added to an empty outbox.
+    /// When bytes were last written, or added to an empty outbox. Used to detect a stalled
+    /// connection.
     last_progress: Option<Instant>,
     /// Whether written bytes may still be buffered in a TLS stream.
     is_unflushed: bool,

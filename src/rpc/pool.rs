@@ -164,9 +164,9 @@ impl Pool {
         connection
     }
 
-    /// Removes an unresponsive connection from the pool; pending requests keep using it. After a
-    /// partition, TCP on Linux may wait two minutes to retransmit (RFC 6298, section 2.5), while a
-    /// new connection works at once.
+    /// Removes an unresponsive connection from the pool, so that the next request opens a new one.
+    /// Pending requests keep using the old one. When a partition heals, a new connection works at
+    /// once, whereas TCP on Linux may wait two minutes to retransmit (RFC 6298, section 2.5).
     fn retire(&self, addr: SocketAddr, silent: &Connection) {
         let mut connections = self.shared.connections();
         if connections

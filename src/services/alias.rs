@@ -7,8 +7,8 @@ use crate::definition::Probe;
 use crate::types::{Check, Health};
 
 impl Table {
-    /// Updates the alias checks that target local services. Aliases can be chained, so this repeats
-    /// until no state changes, for at most one round per alias.
+    /// Updates the alias checks that mirror the health of a local service. One alias can depend on
+    /// another, so this repeats until no state changes, for at most one round per alias.
     pub(super) fn refresh_aliases(&mut self, at: Moment) {
         let aliases: Vec<(String, String)> = self
             .checks

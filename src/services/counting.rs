@@ -3,8 +3,8 @@
 use crate::definition::RunLimits;
 use crate::types::Health;
 
-/// Counts the successful and failed runs of a check. The first result always takes effect, whatever
-/// the limits are.
+/// Counts a check's consecutive successes and failures, to decide when its state changes. The
+/// check's first result sets its state at once, regardless of the thresholds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counter {
     limits: RunLimits,
@@ -21,8 +21,8 @@ impl Counter {
         }
     }
 
-    /// Counts a result and returns the check's new state, or `None` if no threshold has been
-    /// reached.
+    /// Counts the result of one run and returns the check's new state. Returns `None` if there have
+    /// been too few consecutive successes or failures to change the state.
     pub(super) fn count(&mut self, found: Health) -> Option<Health> {
         if found == Health::Critical {
             self.good = 0;

@@ -82,8 +82,8 @@ impl Table {
         let Probe::Ttl(ttl) = row.definition.as_ref()?.probe else {
             return None;
         };
-        // Renewals are frequent and only postpone the expiry, so the wake-up for the old deadline
-        // is left in place. A spurious wake-up is harmless.
+        // The timer may still fire at the old expiry time, which is harmless. It is not cancelled,
+        // because renewals are frequent and only ever postpone the expiry.
         row.expires = Some(at.now + ttl);
         self.wake_at(Some(at.now + ttl));
         Some(self.update(id, status, output, at))

@@ -20,7 +20,8 @@ const SERVICES_MAX: usize = 64;
 /// takes 1 MiB.
 const CHECKS_MAX: usize = 256;
 
-/// Identifies a [`Table`] row that a command writes or removes. Writes carry the row's version.
+/// Identifies a node, service or check of the local [`Table`] that a command writes to the
+/// catalogue or removes from it. The `u64` is the version of the row that is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mark {
     Node(u64),
@@ -30,7 +31,8 @@ pub(super) enum Mark {
     GoneCheck(String),
 }
 
-/// A command, and the rows that are synchronised once it is applied.
+/// A catalogue command, and the local services, checks and node to mark as synced once it is
+/// applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) command: Command,
@@ -93,7 +95,8 @@ impl Table {
         })
     }
 
-    /// The pending registrations, grouped by service. Node-level checks come first.
+    /// Builds the registrations that the catalogue lacks, one per service, each with the local rows
+    /// that it covers. The registration for node-level checks comes first.
     fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
         let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
@@ -141,8 +144,8 @@ impl Table {
             && self.checks.values().all(|row| row.stamp.is_synced())
     }
 
-    /// Marks the rows of a batch as synced. Rows that changed after the batch was built stay
-    /// unsynced.
+    /// Marks rows as synced after a command has written them to the catalogue. Rows that changed
+    /// after the command was built stay unsynced.
     pub(super) fn confirm(&mut self, marks: &[Mark]) {
         for mark in marks {
             match mark {
@@ -230,7 +233,8 @@ impl Table {
                 continue;
             };
             if row.is_restored {
-                // After a restart, adopt the state from the catalogue until the check has run.
+                // The check has not run since the agent restarted, so adopt its last known state
+                // from the catalogue.
                 let check = Arc::make_mut(&mut row.check);
                 check.status = remote.status;
                 check.output.clone_from(&remote.output);

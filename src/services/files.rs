@@ -61,8 +61,8 @@ impl FileChange {
         Self::of(CHECKS, &check.id, Some(&keep_check(check, definition)))
     }
 
-    /// The latest state of a TTL check. It isn't synced to disk, because it is written at every
-    /// renewal.
+    /// Builds the file write that persists a TTL check's latest state. It skips fsync, because the
+    /// file is rewritten at every renewal.
     pub(super) fn state(id: &str, status: Health, output: &str, expires_ms: u64) -> Self {
         let content = json!({
             "CheckID": id,

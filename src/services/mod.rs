@@ -61,11 +61,11 @@ struct Shared {
     changes: watch::Sender<()>,
     /// Notified when the set of checks to run has changed.
     plans: watch::Sender<()>,
-    /// Notified when the table's next deadline has moved to an earlier time.
+    /// Wakes the timer task when the next deadline, such as a TTL expiry, moves to an earlier time.
     deadline_changed: Notify,
     /// The sequence number of the latest sync request from [`Services::synced`].
     sync_requests: watch::Sender<u64>,
-    /// Incremented to request a full comparison with the catalogue.
+    /// Incremented to make the sync task compare all local services and checks with the catalogue.
     compare_requests: watch::Sender<u64>,
     progress: watch::Sender<Progress>,
     /// Whether this node is in the catalogue.
@@ -113,7 +113,8 @@ impl Services {
         }))
     }
 
-    /// Replaces the agent-wide check settings and the certificates, for later runs of checks.
+    /// Replaces the agent-wide check settings and the TLS client settings that checks use. Applies
+    /// to later runs of the checks.
     pub fn configure(&self, rules: Rules, tls: Caller) {
         lock(&self.0.table).rules = rules;
         self.0.connector.store(Arc::new(run::Connector::new(tls)));

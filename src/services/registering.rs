@@ -61,8 +61,9 @@ impl Services {
         } = definition;
         let mut removed = self.read(|table| table.checks_of(&service.id));
         removed.retain(|id| replaces_checks && checks.iter().all(|check| check.id != *id));
-        // Checks come first. After a partial write, checks without a service are discarded at the
-        // next start, whereas a service without its checks would count as healthy.
+        // Write the checks' files before the service's, in case only some get written. The next
+        // start discards checks without a service, whereas a service without its checks would count
+        // as healthy.
         let mut files: Vec<_> = checks.iter().map(check_file).collect();
         files.push(FileChange::service(&service));
         files.extend(removed.iter().flat_map(|id| FileChange::no_check(id)));
@@ -208,8 +209,9 @@ impl Services {
         Err(ServicesError::Failed(text.to_owned()))
     }
 
-    /// Writes the files, and changes the table unless that fails. The table also changes if the
-    /// caller stops waiting, because the write goes on and would come into effect at the next start.
+    /// Persists `files`, then applies `change` to the in-memory table unless the write failed.
+    /// Dropping the future during the write also applies `change`. The write continues in the
+    /// background, and the table must match what the next start will load.
     async fn store_and_apply(
         &self,
         files: Vec<FileChange>,

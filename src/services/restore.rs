@@ -50,7 +50,8 @@ impl Services {
             }
             for check in of_services.into_iter().chain(checks) {
                 if !old_checks.remove(&check.id) {
-                    // The stored state stays, because `restore` has yet to read it.
+                    // Delete any stored API definition of this check. Keep its TTL state file,
+                    // which `restore` has yet to read.
                     let [definition, _state] = FileChange::no_check(&check.id);
                     overridden.push(definition);
                 }
@@ -69,8 +70,8 @@ impl Services {
                 table.remove_service(id, at);
             }
         });
-        // A failure is already logged and is harmless: the configuration overrides the leftover
-        // file again at the next start.
+        // Delete the stored API registrations that the configuration overrides. `keep` logs a
+        // failure, which is harmless: a leftover file is overridden again at the next start.
         drop(self.keep(overridden).await);
     }
 
@@ -125,8 +126,8 @@ impl Services {
                     .get(&id)
                     .is_some_and(|row| row.expires.is_some());
                 if has_ttl && let Some((status, output)) = self.last_ttl_state(&id, &states) {
-                    // The TTL starts again, as in Consul: no client could renew it while the agent
-                    // was down.
+                    // Restore the last state but let the TTL start afresh, as in Consul: no client
+                    // could renew the check while the agent was down.
                     table.set_state(&id, status, &output, at);
                 } else if let Some(row) = table.checks.get_mut(&id) {
                     let definition = row.definition.as_ref();

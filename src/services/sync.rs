@@ -17,14 +17,15 @@ use super::difference::{Batch, Mark};
 use super::table::Table;
 use crate::state::{Applied, Command, NodeInfo, NodeItems};
 
-/// Time between two comparisons with the catalogue; a random delay of up to this length is added.
+/// Base interval between full comparisons of the local services and checks with the catalogue
+/// (anti-entropy). A random delay of up to this length is added.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
-/// In clusters with more agents than this, the time between two comparisons grows, as in Consul.
+/// Above this number of agents, the anti-entropy interval grows with the cluster, as in Consul.
 const SCALE_THRESHOLD: usize = 128;
 
-/// Backoff after a failed sync. It is short because the server has already held the failed request
-/// for some time.
+/// Backoff after a failed sync with the catalogue. It is short because a server already waits for
+/// some time before it fails a request.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Backoff after the catalogue rejected a write. It is long because a retry can only succeed after
@@ -56,8 +57,9 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
 
-    /// Registers only the node, with a command that servers of release 0.1 understand. Returns
-    /// false if all servers are newer.
+    /// The fallback for clusters with servers of release 0.1, which cannot store services.
+    /// Registers only the node, with a command that they understand, and returns true. Does nothing
+    /// and returns false if all servers are newer.
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
@@ -71,8 +73,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Used while the sync task isn't running. Every request counts as completed, so no caller
-    /// blocks.
+    /// The progress to report while the sync task isn't running. Every sync request counts as
+    /// completed, so no caller blocks.
     pub(super) const IDLE: Self = Self {
         completed: u64::MAX,
         outcome: Ok(()),
@@ -85,7 +87,8 @@ struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
     last_error: Option<String>,
-    /// What the catalogue refused in the latest round, and why.
+    /// The write that the catalogue refused in the latest sync, and why. Kept to avoid logging the
+    /// same error repeatedly.
     refused: Option<String>,
     /// Whether some server runs a release that cannot store services.
     waits_for_upgrade: bool,
@@ -104,7 +107,7 @@ impl Services {
         self.read(|table| table.refused.clone()).map_or(Ok(()), Err)
     }
 
-    /// Asks the sync task for a round, and waits for its result.
+    /// Asks the sync task to write pending changes to the catalogue, and waits for the result.
     async fn request_round(&self) -> Result<(), String> {
         let mut progress = self.0.progress.subscribe();
         let mut request = 0;
@@ -149,8 +152,8 @@ impl Services {
             let outcome = self.round(catalogue, &mut state).await;
             Self::log_outcome(&outcome, &mut state);
             if outcome.is_err() {
-                // Also fail the requests that arrived during this round, instead of making them
-                // wait for another round that will probably fail.
+                // Also fail the sync requests that arrived during the failed attempt, instead of
+                // making them wait for another attempt that will probably fail too.
                 let request = *sync_requests.borrow_and_update();
                 self.complete(request, outcome);
                 sleep(RETRY_AFTER).await;
@@ -173,8 +176,8 @@ impl Services {
         }
     }
 
-    /// Fails all requests while the agent has no servers, so that callers don't wait. Never
-    /// returns.
+    /// Fails every sync request at once, so that callers don't wait. Runs while the agent knows no
+    /// servers, and never returns.
     async fn fail_requests(&self) {
         let mut sync_requests = self.0.sync_requests.subscribe();
         loop {
@@ -205,7 +208,8 @@ impl Services {
         }
     }
 
-    /// Compares with the catalogue if that is due, and writes the differences.
+    /// Syncs once: writes the unsynced services and checks to the catalogue. If a full comparison
+    /// with the catalogue is due, runs that first.
     async fn round(&self, catalogue: &dyn Catalogue, state: &mut SyncState) -> Result<(), String> {
         let waited = state.waits_for_upgrade;
         state.waits_for_upgrade = catalogue.enter_as_before().await?;
@@ -252,8 +256,8 @@ impl Services {
             if let Applied::Refused(why) = applied {
                 if one_at_a_time {
                     refused = Some(format!("{}: {why}", named(&batch)));
-                    // Treat the refused batch as written until the next comparison, so that the
-                    // other batches get written.
+                    // Mark the refused batch as synced, so that it does not block the others. The
+                    // next full comparison with the catalogue marks it as unsynced again.
                     self.change(|table, _| table.refused.clone_from(&refused));
                     self.change(|table, _| table.confirm(&batch.marks));
                 }

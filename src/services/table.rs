@@ -20,7 +20,7 @@ pub struct Rules {
     /// How long to defer the catalogue write when a check's output changes but its state doesn't.
     /// Zero writes immediately.
     pub output_defer: Duration,
-    /// Maximum number of bytes of output that are kept.
+    /// Maximum number of bytes that are kept of a check's output.
     pub output_max: usize,
     /// Whether output is kept at all.
     pub keeps_output: bool,
@@ -35,7 +35,7 @@ pub struct Rules {
 pub enum Origin {
     /// A configuration file.
     File,
-    /// The API; the definition is stored in the data directory.
+    /// Registered over the API. The definition is stored in the data directory.
     Api,
 }
 
@@ -46,7 +46,8 @@ pub(super) struct Moment {
     pub(super) jitter: f64,
 }
 
-/// A row's current version, and the version last written to the catalogue.
+/// The sync status of a service, check or node: its current local version, and the version last
+/// written to the catalogue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub(super) changed: u64,
@@ -102,7 +103,8 @@ pub(super) struct Table {
     pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) plan: u64,
-    /// The last write that the catalogue rejected since the latest comparison, and why.
+    /// The last write that the catalogue rejected, and why. Cleared at each full comparison with
+    /// the catalogue.
     pub(super) refused: Option<String>,
     last: u64,
 }
@@ -269,7 +271,8 @@ impl Table {
             self.wake_at(reaped);
             return false;
         }
-        // The first output is written immediately, since it explains the state of a new check.
+        // Do not defer the catalogue write for a check's first output, since that output explains
+        // the state of a new check.
         let is_first = row.check.output.is_empty();
         let needs_sync = is_other || is_first || rules.output_defer.is_zero();
         let check = Arc::make_mut(&mut row.check);

@@ -79,7 +79,7 @@ pub(super) fn node(name: &str) -> NodeInfo {
     }
 }
 
-/// Services whose checks aren't run and that aren't written to a catalogue.
+/// Creates a `Services` for node `name` that runs no checks and syncs with no catalogue.
 pub(crate) fn idle(name: &str) -> Services {
     Services::new(RULES, node(name), Arc::new(MemoryKeeper::default()))
 }

@@ -1,4 +1,5 @@
-//! Autopilot's settings. The first leader writes them and operators can change them.
+//! The settings of autopilot, the leader's automatic promotion and removal of servers. The first
+//! leader writes them and operators can change them.
 
 use serde::{Deserialize, Serialize};
 

@@ -46,9 +46,10 @@ pub(super) struct Catalog {
 /// Node attributes that [`NodeRecord`](super::NodeRecord) has no fields for.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
-    /// The node's address, if it is not an IP address.
+    /// The node's host name, if it was registered with one instead of an IP address.
     pub(super) host: Option<String>,
-    /// Addresses by name. If empty, they are derived from the node's address.
+    /// The node's addresses by tag, such as `lan` and `wan`. If the map is empty, they are derived
+    /// from the node's main address.
     pub(super) tagged_addresses: BTreeMap<String, String>,
     pub(super) locality: Option<Locality>,
 }
@@ -65,7 +66,7 @@ impl Catalog {
         self.details.get(node)
     }
 
-    /// Stores a node's details and returns whether they changed.
+    /// Stores a node's host name, tagged addresses and locality. Returns whether they changed.
     pub(super) fn set_details(&mut self, node: &Key, details: NodeDetails) -> bool {
         if self.details.get(node) == Some(&details) {
             return false;
@@ -235,7 +236,8 @@ impl Catalog {
         true
     }
 
-    /// Marks the check's service as changed or, for a node check, every service on the node.
+    /// Records a change of a check for blocking queries. The check's service counts as changed too;
+    /// for a node-level check, every service on the node does.
     fn check_changed(&mut self, index: u64, node: &Key, service_id: &str, changes: &mut Changes) {
         self.checks_index = index;
         self.by_node.set(index, node);

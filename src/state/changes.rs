@@ -44,9 +44,10 @@ pub(crate) enum Interest {
 /// What one or more commands changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
-    /// The changed topics, unordered and possibly with duplicates.
+    /// The parts of the state that changed, unordered and possibly with duplicates.
     pub(crate) topics: Vec<Topic>,
-    /// Keys that were unlocked because their session ended, each with its lock delay.
+    /// Keys that were unlocked because their session ended, each with the time for which it cannot
+    /// be locked again.
     pub(crate) lock_delays: Vec<(Key, Duration)>,
     /// Whether the whole state was replaced.
     pub(crate) is_restored: bool,

@@ -99,8 +99,9 @@ pub enum Command {
 
 impl Command {
     /// Returns the failure result if this command would lock a key during its lock delay, and
-    /// `None` otherwise. Lock delays depend on a clock, so the leader checks them before proposing
-    /// the command, to keep the state machine deterministic.
+    /// `None` otherwise. The lock delay is a waiting period after the previous holder's session has
+    /// ended. It depends on a clock, so the leader checks it before proposing the command, to keep
+    /// the state machine deterministic.
     pub(crate) fn refusal_by_lock_delay(
         &self,
         is_delayed: impl Fn(&str) -> bool,
@@ -151,8 +152,8 @@ pub struct NodeInfo {
     pub address: String,
     /// The datacenter.
     pub datacenter: String,
-    /// Addresses by name, such as `lan` and `wan`. If empty, `address` is reported under Consul's
-    /// default names.
+    /// The node's addresses by tag, such as `lan` and `wan`. If the map is empty, queries report
+    /// `address` under Consul's default tags.
     pub tagged_addresses: BTreeMap<String, String>,
     /// Node metadata.
     pub meta: BTreeMap<String, String>,
@@ -190,7 +191,7 @@ pub struct NodeRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Applied {
-    /// The condition held (or there was none) and the change was made.
+    /// The command took effect. Its condition, such as `cas`, held if it had one.
     Done,
     /// The `cas` condition did not hold, or the lock is not free; nothing changed.
     Mismatch,

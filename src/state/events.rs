@@ -10,7 +10,8 @@ use crate::types::EventId;
 /// Maximum number of stored events. A Consul agent keeps the same number.
 const EVENTS_MAX: usize = 256;
 
-/// An event as it was fired. The filters are regular expressions or empty; each agent applies them.
+/// A message that a user sends to all agents. Each agent applies the filters to decide whether the
+/// event is meant for it. A filter is a regular expression, or empty to match all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserEvent {
     /// The event's id.

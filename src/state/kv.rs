@@ -129,8 +129,8 @@ impl Kv {
         self.content(key).map_or(self.index, |row| row.modify_index)
     }
 
-    /// Index of the last write or delete under the prefix. If there was none, or the prefix is
-    /// empty, the index of the whole table.
+    /// Raft index of the last write or delete under the prefix. Falls back to the index of the
+    /// whole key-value store if the prefix is empty or no change under it is on record.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         if prefix.is_empty() {
             return self.index;

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Raft index of the last change, by name. All removed names share one index, that of the latest
-/// removal, so a name's index never decreases.
+/// Maps the name of a service or node to the raft index of its last change, for blocking queries.
+/// Every removed name reports the index of the latest removal, so a name's index never decreases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Marks {
     #[serde(with = "super::map")]

@@ -182,13 +182,15 @@ impl State {
         Applied::Done
     }
 
-    /// The tables added after the first release, which are serialized separately.
+    /// The services, checks, sessions, locks, coordinates and events. These tables were added after
+    /// the first release, so they are serialized separately from the rest of the state.
     pub const fn tables(&self) -> &Tables {
         &self.tables
     }
 
-    /// Attaches these tables. They are not part of a serialized `State`, so the first release can
-    /// still read a snapshot that does not use them.
+    /// Sets the tables of services, sessions and so on after deserializing. They are serialized
+    /// apart from `State`, so that the first release can still read a snapshot that does not use
+    /// them.
     #[must_use]
     pub fn with_tables(self, tables: Tables) -> Self {
         Self { tables, ..self }
@@ -206,8 +208,8 @@ impl State {
         }
     }
 
-    /// Attaches these removals. They are not part of a serialized `State`, so a snapshot without
-    /// removals keeps the older format.
+    /// Sets the list of removed servers after deserializing. It is serialized apart from `State`,
+    /// so that a snapshot without removed servers keeps the older format.
     #[must_use]
     pub fn with_removals(self, removals: Removals) -> Self {
         Self { removals, ..self }
@@ -218,8 +220,8 @@ impl State {
         &self.autopilot
     }
 
-    /// Attaches autopilot's settings. They are not part of a serialized `State`, so a snapshot
-    /// without them keeps the older format.
+    /// Sets autopilot's settings after deserializing. They are serialized apart from `State`, so
+    /// that a snapshot without them keeps the older format.
     #[must_use]
     pub fn with_autopilot(self, autopilot: Autopilot) -> Self {
         Self { autopilot, ..self }
@@ -300,7 +302,8 @@ impl State {
         index.max(self.index_floor(query))
     }
 
-    /// The topics that a blocking query waits on. No other change can alter its result.
+    /// The parts of the state that a blocking query must watch. Changes to other parts cannot alter
+    /// its result.
     pub(crate) fn topics(&self, query: &Query) -> Interest {
         let one = |topic| Interest::Topics(vec![topic]);
         match query {
@@ -321,7 +324,8 @@ impl State {
                 let name = self.node_key(node);
                 let mut topics = vec![Topic::Node(name.clone())];
                 if self.nodes.get(name.as_str()).is_none() {
-                    // The query may name the id of a node that is not registered yet.
+                    // `node` may be the id of a node that registers later. Its name is not known
+                    // yet, so watch all nodes.
                     topics.push(Topic::Nodes);
                 }
                 Interest::Topics(topics)

@@ -59,7 +59,8 @@ impl Nodes {
         was_there
     }
 
-    /// Updates a node's modify index after a change to details stored outside its record.
+    /// Updates a node's modify index after a change to data that is stored in another table, such
+    /// as its tagged addresses.
     pub(super) fn touch(&mut self, index: u64, name: &str) {
         let name = name.to_ascii_lowercase();
         if let Some(entry) = self.rows.get_mut(name.as_str()) {

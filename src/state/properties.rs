@@ -24,7 +24,7 @@ fn any_prefix() -> impl Strategy<Value = String> {
     ]
 }
 
-/// No condition, one that is likely to hold, one that is not.
+/// A `cas` condition for a write: none, 0 (the key must not exist), or a random modify index.
 fn any_cas() -> impl Strategy<Value = Option<u64>> {
     prop_oneof![3 => Just(None), 1 => Just(Some(0)), 2 => (1..40_u64).prop_map(Some)]
 }
@@ -129,12 +129,14 @@ fn set_autopilot(min_quorum: u64) -> Command {
     Command::SetAutopilot { config, cas: None }
 }
 
-/// Commands, each with a flag that says whether to prune the tombstones to two afterwards.
+/// A sequence of commands. After a command whose flag is true, the test prunes the tombstones with
+/// a limit of two.
 fn any_history() -> impl Strategy<Value = Vec<(Command, bool)>> {
     prop::collection::vec((any_command(), prop::bool::weighted(0.2)), 1..40)
 }
 
-/// The same without locks, which change keys too.
+/// Like `any_history`, but with only key writes and deletes. Lock commands are left out, although
+/// they also change keys.
 fn any_plain_history() -> impl Strategy<Value = Vec<(Command, bool)>> {
     let is_plain = |command: &Command| {
         matches!(
@@ -192,7 +194,7 @@ fn every_query() -> Vec<Query> {
     of_keys.chain(of_all).collect()
 }
 
-/// Whether the changes wake a query with this interest.
+/// Whether `changes` would wake a blocking query that watches `interest`.
 fn wakes(interest: &Interest, changes: &Changes) -> bool {
     let is_below = |topic: &Topic, prefix: &str| matches!(topic, Topic::Key(key) if key.as_str().starts_with(prefix));
     changes.topics.iter().any(|topic| match interest {

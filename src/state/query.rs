@@ -77,8 +77,8 @@ pub enum Query {
     },
     /// The most recent user events.
     Events,
-    /// Like `Services` without a filter, except that health changes do not advance the result's
-    /// index. Only changes to service registrations do.
+    /// Returns the same as `Services` with an empty `node_meta`. But the result's index advances
+    /// only when service registrations change, not when their health does.
     ServiceNames,
     /// Evaluates a transaction and discards its writes.
     Txn(Vec<TxnOp>),

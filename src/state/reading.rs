@@ -214,8 +214,8 @@ impl State {
 }
 
 impl From<NodeEntry> for CatalogNode {
-    /// Builds a node from its record alone. The address is also used for the LAN and WAN tagged
-    /// addresses, as a Consul agent does by default.
+    /// Converts a node that has no stored tagged addresses or locality. Its address is also used
+    /// for the LAN and WAN tagged addresses, as a Consul agent does by default.
     fn from(entry: NodeEntry) -> Self {
         let record = entry.record;
         let names = if record.address.is_ipv4() {

@@ -12,8 +12,8 @@ use crate::types::{Check, Health, NodeId, SessionId};
 /// The id of the check in which the leader records whether a node is alive according to gossip.
 pub const SERF_HEALTH: &str = "serfHealth";
 
-/// Placeholder in the record of a node whose address is a host name. The name is stored in the
-/// node's details.
+/// The placeholder for `NodeRecord::address` when a node is registered with a host name instead of
+/// an IP address. The host name is stored in `NodeDetails`.
 const NO_IP: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED);
 
 impl State {
@@ -105,7 +105,8 @@ impl State {
         Ok(())
     }
 
-    /// Writes a node's record. An identical record counts as a change only if `is_changed`.
+    /// Writes a node's record. Set `is_changed` if data outside the record has changed, such as
+    /// tagged addresses. The node then counts as modified even if the record is identical.
     pub(super) fn write_record(
         &mut self,
         index: u64,

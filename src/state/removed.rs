@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::Applied;
 use crate::types::{NodeName, RaftId};
 
-/// Maximum number of stored removals, enough for years at one removal a day. At about 64 bytes
-/// each, they add up to 64 KiB to a snapshot.
+/// Maximum number of removed servers to remember, enough for years at one removal a day. At about
+/// 64 bytes each, they take at most 64 KiB of a snapshot.
 pub(super) const REMOVALS_MAX: usize = 1_024;
 
 /// An operator's removal of a server.

@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, Applied, Autopilot, Changes, Query, SessionsOf, State, Tables};
 
-/// The magic bytes that start an export. The digit is the format version.
+/// The magic bytes at the start of a backup of the state. The digit is the format version.
 const MAGIC: &[u8] = b"QRSTATE1";
 
-/// Maximum size of an export, in bytes. Equal to the limit for a snapshot that raft sends to a
-/// peer.
+/// Maximum size of a backup of the state, in bytes. Equal to the limit for a snapshot that raft
+/// sends to a peer.
 pub(crate) const EXPORT_BYTES_MAX: usize = 1 << 30;
 
-/// Maximum index accepted in an export, so that later writes cannot overflow the index.
+/// Maximum index accepted in a backup, so that writes after a restore cannot overflow the index.
 const INDEX_MAX: u64 = u64::MAX / 4;
 
 /// One log entry of a restore.
@@ -49,7 +49,8 @@ pub(crate) enum ExportError {
     Invalid(String),
 }
 
-/// The upload in progress, if any, and the index adjustments from earlier restores.
+/// Bookkeeping for restores from backups: the chunks of a backup that is being uploaded, and what
+/// is needed to keep query indexes from decreasing after a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Restores {
     upload: Option<Arc<Upload>>,
@@ -99,7 +100,8 @@ impl State {
         indexes.fold(self.kv.index(), u64::max)
     }
 
-    /// The index that clients see for a change at this raft index.
+    /// Converts a raft index to the index that clients see. The two differ after restoring a backup
+    /// whose indexes were ahead of this cluster's log.
     pub(super) const fn shifted(&self, raft_index: u64) -> u64 {
         raft_index.saturating_add(self.tables.restores.offset)
     }
@@ -155,8 +157,8 @@ impl State {
         for key in self.kv.keys("", None) {
             let query = Query::Key { key: key.clone() };
             let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
-            // A restored key keeps its modify index, unless the key changed and its index did not
-            // increase. A blocking query would miss that change.
+            // If the restore changes a key without raising its modify index, blocking queries would
+            // miss the change. So give such a key a new index; all others keep the backup's.
             if after.0 <= before.0 && after != before {
                 self.kv.touch(index, &key);
             }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::KvEntry;
 
-/// The key and its [`Content`] in postcard. Rows are compared by their keys alone.
+/// A key and its [`Content`], encoded with postcard. Rows are compared by their keys alone.
 #[derive(Clone)]
 pub(super) struct Row(Arc<[u8]>);
 
@@ -49,8 +49,8 @@ impl<V: AsRef<[u8]>> Content<V> {
     }
 }
 
-// Encoding into a vector cannot fail, and neither can decoding what `new` encoded. So the defaults
-// below are never used.
+// The `unwrap_or_default` calls in this block never fall back: encoding into a vector cannot fail,
+// and neither can decoding what `new` encoded.
 impl Row {
     pub(super) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
         /// Maximum encoding overhead: five varints (two lengths, flags and two indexes) of up to

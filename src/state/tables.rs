@@ -1,4 +1,5 @@
-//! The tables added after the first release. They form one section of a snapshot.
+//! The tables of services, checks, sessions, locks, coordinates and events. They were added after
+//! the first release, so they form a separate section of a snapshot.
 
 use serde::{Deserialize, Serialize};
 

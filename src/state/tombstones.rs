@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Maximum number of tombstones; they use under a megabyte with typical keys. Pruning raises the
-/// index of prefixes that did not change, so it drops half of the tombstones at once to run rarely.
+/// Maximum number of tombstones; they use under a megabyte with typical keys. Beyond it, half of
+/// them are pruned at once. That keeps pruning rare, which matters because it raises the query
+/// index even of prefixes that did not change.
 pub(super) const TOMBSTONES_MAX: usize = 8_192;
 
 /// Raft indexes of deletes, by the key or the prefix that was deleted.
@@ -47,7 +48,8 @@ impl Tombstones {
         indexes.max().unwrap_or(0)
     }
 
-    /// The lower bound for the index of a prefix; 0 until tombstones have been pruned.
+    /// The highest raft index among the pruned tombstones, or 0 if none were pruned. Prefix queries
+    /// report at least this index, so that pruning never lowers theirs.
     pub(super) const fn forgotten(&self) -> u64 {
         self.forgotten
     }

@@ -83,7 +83,8 @@ impl LogFile {
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        // Reset first, so that a failed rotation is not retried on every line.
+        // Reset the file's age and size first, so that a failed rotation is not retried on every
+        // line.
         (self.since, self.bytes) = (SystemTime::now(), 0);
         let end = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let (prefix, suffix) = self.name_parts();

@@ -119,9 +119,9 @@ where
     (Registry::default().with(lines), Dial(handle))
 }
 
-/// The log filter. Dependencies log at `warn` or above, because their lower levels describe
-/// internals. openraft logs only errors: it warns at every heartbeat to a dead peer, which our own
-/// lines already cover.
+/// Builds the log filter. Dependencies are limited to warnings and errors, because their lower
+/// levels describe internals. openraft is limited to errors: it warns at every heartbeat to a dead
+/// peer, and the agent already logs dead peers itself.
 fn targets_for(level: Level) -> Targets {
     Targets::new()
         .with_default(level.max(Level::Warn).filter())

@@ -18,16 +18,17 @@ use super::layer::line_of;
 use super::line::Line;
 use super::{Format, Level, targets_for};
 
-/// Maximum number of lines buffered per reader, as in Consul.
+/// Maximum number of log lines buffered per client of `/v1/agent/monitor`, as in Consul.
 const QUEUE: usize = 512;
 
-/// Maximum number of readers. It is low because every line is formatted once per reader.
+/// Maximum number of clients of `/v1/agent/monitor`. It is low because every log line is formatted
+/// once per client.
 const READERS_MAX: usize = 32;
 
-/// The readers of the log. They are global, because the process has only one log.
+/// The clients that are streaming the log. The list is global, because the process has one log.
 static READERS: Mutex<Vec<Reader>> = Mutex::new(Vec::new());
-/// Updates the filter for events sent to readers. Lock it before `READERS`, and never while
-/// logging.
+/// A callback that sets which log events are captured for `/v1/agent/monitor`. Lock this mutex
+/// before `READERS`, and never while logging.
 static FILTER: OnceLock<Mutex<SetFilter>> = OnceLock::new();
 
 type SetFilter = Box<dyn Fn(Targets) + Send>;
@@ -117,7 +118,7 @@ fn update_filter() {
     }
 }
 
-/// The layer that feeds the monitors of this process.
+/// The `tracing` layer that sends log lines to the clients of `/v1/agent/monitor`.
 pub(super) fn layer<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,

@@ -27,7 +27,7 @@ pub struct LogFileError {
 }
 
 impl Outputs {
-    /// Also appends to a file, and removes rotated files beyond the limit.
+    /// Adds a log file as an output. Removes the rotated files that `rotation` does not keep.
     ///
     /// # Errors
     /// The file cannot be opened.
@@ -42,7 +42,7 @@ impl Outputs {
         })
     }
 
-    /// Also writes to syslog, whenever a daemon is listening.
+    /// Adds syslog as an output. It receives lines only while a syslog daemon is listening.
     #[must_use]
     pub fn with_syslog(self, facility: Facility) -> Self {
         Self {
@@ -78,7 +78,7 @@ impl<'a> MakeWriter<'a> for Outputs {
 }
 
 impl Write for LineWriter<'_> {
-    /// A failing output does not affect the others.
+    /// Writes a log line to every output. A failing output does not affect the others.
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         let printed = io::stdout().write_all(buf);
         if let Some(file) = &self.outputs.file {

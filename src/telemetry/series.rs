@@ -134,7 +134,7 @@ impl Values {
     };
 
     fn advance(&mut self, interval: u64) {
-        // Shift once per elapsed interval. Two shifts empty both summaries, so more are not needed.
+        // Move `current` to `previous` once per elapsed interval. After two moves both are empty.
         for _ in (self.interval..interval).take(2) {
             self.previous = std::mem::replace(&mut self.current, Summary::EMPTY);
         }
@@ -154,8 +154,8 @@ impl Values {
         (now.min, now.max) = (now.min.min(value), now.max.max(value));
     }
 
-    /// The summary of the last complete interval, or of the first interval while that is still
-    /// running; `None` if it has no values.
+    /// The statistics of the last complete metrics interval. Just after startup, when none is
+    /// complete, uses the running interval. `None` if the chosen interval has no samples.
     pub(crate) fn last_interval(&self) -> Option<Summary> {
         let summary = match self.interval {
             0 => self.current,

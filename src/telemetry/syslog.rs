@@ -110,7 +110,8 @@ impl Syslog {
         }
     }
 
-    /// Strips the time and level from a text line, because syslog adds its own.
+    /// Formats a log line as a syslog message. Strips the time and level from a line in text
+    /// format, because syslog adds its own.
     fn message(&self, level: Level, line: &str) -> String {
         let severity = match level {
             Level::Error => 3,

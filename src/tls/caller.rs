@@ -118,8 +118,9 @@ impl ServerCertVerifier for Trust {
         let name = self.name.as_ref().unwrap_or(server_name);
         let chain = &self.chain;
         let verdict = chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
-        // webpki checks the validity period before the issuer and the CA flag, so their errors
-        // cannot hide an expiry.
+        // A certificate in `listed` is accepted despite issuer or CA flag errors, but only within
+        // its validity period. webpki checks that period first, so those errors cannot hide an
+        // expiry.
         let is_out_of_date = matches!(
             verdict,
             Err(Error::InvalidCertificate(

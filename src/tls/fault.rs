@@ -7,7 +7,7 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// The reason code for all TLS faults, in logs and in RPC rejections.
+/// The code that identifies a TLS failure in logs and at the start of an RPC rejection.
 const CODE: &str = "tls-mismatch";
 
 /// Why a connection failed because of TLS.
@@ -44,7 +44,8 @@ pub enum Fault {
     /// The other agent rejected our certificate.
     #[error("it rejected this agent's certificate: {0}")]
     Ours(String),
-    /// The peer acted as a server, but did not present a server certificate.
+    /// The peer acted as a Raft server, but its certificate is not valid for the name that servers
+    /// must have.
     #[error(
         "a server must present a certificate for {0}, but this certificate is for another name; \
          create one with `quorate tls cert create -server`"
@@ -104,7 +105,7 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::CertificateRequired => {
             "a certificate is required; set cert_file and key_file in this agent's tls block"
         }
-        // `DecryptError` means a CA with the same name but another key.
+        // The peer sends `DecryptError` if it trusts a CA with our CA's name but another key.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it is signed by a CA that the other agent does not trust"
         }

@@ -55,8 +55,8 @@ pub struct Ca {
 /// The parameters of a new certificate.
 #[derive(Debug, Clone)]
 pub struct Wish {
-    /// The certificate's name, `server.<datacenter>.<domain>` for a server; `localhost`
-    /// and 127.0.0.1 are added.
+    /// The name that the certificate is for, such as `server.<datacenter>.<domain>` for a server.
+    /// The certificate is also valid for `localhost` and 127.0.0.1.
     pub name: String,
     /// How long the certificate is valid, in days.
     pub days: u32,

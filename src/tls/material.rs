@@ -1,4 +1,5 @@
-//! The rustls configurations built from the files, for incoming and outgoing connections.
+//! The rustls configurations for incoming and outgoing connections, built from the configured
+//! certificate and key files.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,15 +26,15 @@ type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 /// The TLS configuration for new connections.
 #[derive(Default)]
 pub(super) struct Material {
-    /// For incoming connections; `None` if this agent cannot accept TLS.
+    /// The rustls configuration for incoming connections; `None` if this agent cannot accept TLS.
     pub(super) server: Option<Arc<ServerConfig>>,
     /// Whether incoming plaintext connections are rejected.
     pub(super) is_strict: bool,
-    /// For outgoing connections; `None` if they are plaintext.
+    /// The rustls configuration for outgoing connections; `None` if they are plaintext.
     pub(super) client: Option<Arc<ClientConfig>>,
     /// The name that a server's certificate must be valid for.
     pub(super) server_name: Option<ServerName<'static>>,
-    /// Whether a connecting peer must present a certificate for `server_name` to act as a server.
+    /// Whether a connecting peer needs a certificate for `server_name` to act as a Raft server.
     pub(super) verifies_peer_name: bool,
 }
 

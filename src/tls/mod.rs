@@ -97,18 +97,18 @@ impl Tls {
         self.material.load().client.is_some()
     }
 
-    /// Records a failed connection and logs it, with a rate limit. `is_caller` is true if the peer
-    /// opened the connection.
+    /// Remembers a TLS failure so that the agent can explain why it is not ready, and logs it with
+    /// a rate limit. `is_caller` is true if the peer opened the connection.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
         self.troubles.note(addr, is_caller, fault);
     }
 
-    /// Clears the recorded fault for an address after a request to it succeeded.
+    /// Forgets the TLS failure of outgoing connections to `addr`, after a request to it succeeded.
     pub fn well(&self, addr: SocketAddr) {
         self.troubles.well(addr);
     }
 
-    /// The faults no older than `within`, newest first.
+    /// The TLS failures with peers that are no older than `within`, newest first.
     pub fn troubles(&self, within: Duration) -> Vec<Trouble> {
         self.troubles.within(within)
     }

@@ -21,7 +21,8 @@ pub const TLS_FIRST_BYTE: u8 = 0x16;
 const ALERT_FIRST_BYTE: u8 = 0x15;
 /// An unencrypted fatal `handshake_failure` alert, which is sent to plaintext peers.
 const ALERT: [u8; 7] = [ALERT_FIRST_BYTE, 3, 3, 0, 2, 2, 40];
-/// How long a rejected peer gets to read the reason: a few intercontinental round trips.
+/// How long a rejected connection stays open, so that the peer can read why it was rejected. Allows
+/// for a few intercontinental round trips.
 const LINGER: Duration = Duration::from_secs(1);
 /// Maximum number of bytes drained from a rejected peer before closing. Larger than any handshake,
 /// including certificates.
@@ -32,7 +33,8 @@ const LINGER_BYTES: u64 = 64 << 10;
 pub struct Accepted {
     /// The stream for application data.
     pub stream: Stream,
-    /// Whether the peer may act as a server: it has a server certificate, or none is required.
+    /// Whether the peer may act as a Raft server: its certificate is valid for
+    /// `server.<datacenter>.consul`, or that name is not required.
     pub may_be_server: bool,
 }
 
@@ -89,7 +91,7 @@ impl Tls {
             .unwrap_or_default()
     }
 
-    /// Whether a peer that connects in plaintext may act as a server.
+    /// Whether a peer that connects in plaintext may act as a Raft server.
     pub fn lets_plain_be_server(&self) -> bool {
         !self.material.load().verifies_peer_name
     }

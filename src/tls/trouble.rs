@@ -32,7 +32,8 @@ pub(super) struct Troubles {
     log: Mutex<LogLimiter<LogKey>>,
 }
 
-/// The peer's IP address, whether the connection was incoming, and the fault.
+/// The key by which log lines about TLS failures are rate-limited: the peer's IP address, whether
+/// the connection was incoming, and the failure.
 type LogKey = (IpAddr, bool, Fault);
 
 impl Troubles {
@@ -81,7 +82,8 @@ impl Troubles {
     }
 }
 
-/// Incoming connections are compared by IP only, because their source port changes.
+/// Whether the recorded failure `one` has this peer and direction. Incoming connections are
+/// compared by IP only, because their source port changes.
 fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
     let is_there = if is_caller {
         one.addr.ip() == addr.ip()
@@ -91,7 +93,8 @@ fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
     one.is_caller == is_caller && is_there
 }
 
-/// The locks are held for a lookup or an update only, never over an await.
+/// Locks a mutex, ignoring poisoning. Hold the guard only for a lookup or an update, never across
+/// an await.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

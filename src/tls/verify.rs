@@ -1,5 +1,5 @@
-//! Accepts any listener certificate signed by the CA, whatever its name (Consul's `verify_outgoing`
-//! without `verify_server_hostname`).
+//! A verifier for outgoing connections that accepts any certificate signed by the CA, whatever its
+//! name (Consul's `verify_outgoing` without `verify_server_hostname`).
 
 use std::sync::Arc;
 

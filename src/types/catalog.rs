@@ -32,8 +32,8 @@ pub struct Service {
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
     /// The instance's weights in DNS SRV records.
     pub weights: Weights,
-    /// The instance's agent keeps tags that were changed directly in the catalogue instead of
-    /// overwriting them.
+    /// Whether the tags may be changed directly in the catalogue. If so, the instance's agent keeps
+    /// such changes instead of overwriting them with its own tags.
     pub enable_tag_override: bool,
     /// Settings of a proxy as JSON; empty if there are none.
     pub proxy: String,

@@ -17,7 +17,8 @@ impl PartialEq for Real {
 
 impl Eq for Real {}
 
-/// A Vivaldi network coordinate with a height, in seconds.
+/// A node's position in the Vivaldi model, where distances estimate round-trip times in seconds.
+/// The height models the latency of the node's own network link.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coordinate {
     /// The position; eight dimensions in Consul.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-/// Nanoseconds of each unit. A unit comes before those that are a suffix of it: `ms` before `s`.
+/// Each unit of a duration with its length in nanoseconds, smallest first.
 const UNITS: &[(&str, u128)] = &[
     ("ns", 1),
     ("us", 1_000),

@@ -27,7 +27,8 @@ pub struct LooseError {
 #[derive(Debug, Clone, Default)]
 pub struct Loose {
     fields: Map<String, Value>,
-    /// The path of this object, with a trailing dot.
+    /// The prefix for field names in error messages: this object's path with a trailing dot, such
+    /// as `Check.`. Empty for the top-level object.
     within: String,
 }
 
@@ -70,7 +71,8 @@ impl Loose {
         fields.any(|(known, value)| is_same(known, name) && !value.is_null())
     }
 
-    /// Names of the fields that have not been taken.
+    /// Names of the fields that have not been read yet. After parsing, these are the unknown
+    /// fields.
     pub fn left(&self) -> impl Iterator<Item = &str> {
         self.fields.keys().map(String::as_str)
     }
@@ -140,7 +142,7 @@ impl Loose {
             Value::Number(nanos) => nanos.as_u64().map(Duration::from_nanos),
             _ => None,
         };
-        // Clients of Consul look for the words "invalid duration".
+        // The error must contain "invalid duration", because Consul's clients look for those words.
         let expected = "a duration such as 10s";
         match found {
             Some(found) => Ok(Some(found)),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterId, Datacenter, NodeId, NodeName, RaftId};
 
-/// A member's description of itself. Only that member changes it; others pass it on.
+/// What an agent gossips about itself. Only that agent changes it; other members pass it on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The member's node id.
@@ -19,7 +19,7 @@ pub struct Announcement {
     /// The process's start time in milliseconds since the Unix epoch, always higher than in the
     /// previous run. Orders announcements across restarts.
     pub generation: u64,
-    /// Counts the changes to the announcement within one run.
+    /// Counts the changes to the announcement since the member's process started.
     pub version: u64,
     /// The member's gossip address, for both UDP and TCP.
     pub gossip_addr: SocketAddr,
@@ -106,7 +106,7 @@ impl MemberStatus {
 /// A member as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// The member's latest announcement, shared between copies of the member list.
+    /// What the member last gossiped about itself, shared between copies of the member list.
     pub says: Arc<Announcement>,
     /// The member's status.
     pub status: MemberStatus,

@@ -7,7 +7,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The category of a reason. Each is a section of the page "What the codes mean".
+/// A category of the reason codes that explain an agent's readiness. Each category is a section of
+/// the manual page "What the codes mean".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
     /// Nothing is wrong, or the condition is transient.

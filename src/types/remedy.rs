@@ -2,8 +2,8 @@
 
 use std::io::{self, ErrorKind};
 
-/// The message suffixes of ENFILE and EMFILE. They have no `ErrorKind`, and libraries that wrap
-/// them keep only the message.
+/// How the messages of the "too many open files" errors, ENFILE and EMFILE, end. They are matched
+/// by text because they have no `ErrorKind`, and libraries that wrap them keep only the message.
 const TOO_MANY_OPEN: [&str; 2] = ["(os error 23)", "(os error 24)"];
 
 /// Advice for a failed disk write, to append to a message that names the file and the error.

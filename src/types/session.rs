@@ -15,7 +15,7 @@ pub struct Session {
     pub name: String,
     /// The node that the session depends on.
     pub node: String,
-    /// How long the session's locks cannot be reacquired after a failure has invalidated it.
+    /// After a failure invalidates the session, its keys cannot be locked again for this long.
     pub lock_delay: Duration,
     /// What happens to the locked keys when the session ends.
     pub behavior: SessionBehavior,

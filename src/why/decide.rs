@@ -7,10 +7,12 @@ use std::time::Duration;
 use super::{Facts, Said, Source, words};
 use crate::types::Reason;
 
-/// A rule returns its reason if it applies.
+/// Tests one explanation of why the agent is or is not ready. Returns the status to report, or
+/// `None` if the explanation does not apply.
 type Rule = fn(&Facts) -> Option<Said>;
 
-/// Reasons why a join source found no agent, the most actionable first.
+/// The ways in which a join source (a `retry_join` entry) can fail to find an agent, the most
+/// actionable first. If several sources fail, the earliest in this list is reported.
 const BY_PRIORITY: [Reason; 10] = [
     Reason::Misconfigured,
     Reason::Credentials,
@@ -27,8 +29,8 @@ const BY_PRIORITY: [Reason; 10] = [
 /// The reasons that mean the bootstrap is waiting for more servers.
 const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
 
-/// How long to wait for a source's first attempt before reporting other sources' failures. Most
-/// sources answer sooner, and the right reason must appear within 10 s.
+/// How long to wait for a join source's first attempt before reporting that other sources failed.
+/// Most sources answer sooner, and the operator must see within 10 s why the agent is not ready.
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Returns the reason that best explains why the agent is or is not ready.
@@ -52,11 +54,11 @@ pub fn decide(facts: &Facts) -> Said {
     let said = rules
         .iter()
         .find_map(|rule| rule(facts))
-        // Servers are known, but none has answered yet.
+        // No rule applies if servers are known but none has answered yet.
         .unwrap_or_else(|| Said::plain(Reason::Looking));
     match facts.strangers.first() {
-        // Mention the refused agent only on servers. A client relays a server's message, which
-        // already includes the note.
+        // While waiting for more servers, also mention an agent that we refused. Only servers add
+        // this note: a client relays a server's message, which already includes it.
         Some(stranger) if facts.is_server && WAITS.contains(&said.reason) => {
             words::with_note(said, &stranger.line)
         }
@@ -70,7 +72,7 @@ fn bootstrap_reason(facts: &Facts, reasons: &[Reason]) -> Option<Said> {
 }
 
 fn removed_or_leaving(facts: &Facts) -> Option<Said> {
-    // A removed server also stops, so report the removal rather than the leave.
+    // A server that was removed from the cluster is also leaving. The removal takes precedence.
     let leaving = || facts.leaving.as_deref().map(words::leaving);
     facts.removed.clone().or_else(leaving)
 }
@@ -146,8 +148,8 @@ fn majority_has_another_key(facts: &Facts) -> bool {
     turned.count() > facts.voters.len() / 2
 }
 
-/// The cluster's leader cannot reach this server's port, or its connection was rejected because of
-/// TLS.
+/// Reports that the leader cannot reach this server's RPC port. If an incoming connection failed
+/// because of TLS, reports that instead, as the likely cause.
 fn cut_off(facts: &Facts) -> Option<Said> {
     let cut_off = facts.cut_off.clone()?;
     Some(facts.tls_caller.clone().unwrap_or(cut_off))
@@ -185,7 +187,7 @@ fn bound(facts: &Facts) -> Option<Said> {
     )
 }
 
-/// The refusals from agents at the addresses that the sources listed.
+/// One status for each agent that was found through a join source and refused our join.
 fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     refused.map(|refusal| Said {
@@ -196,8 +198,8 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
 }
 
 fn join_refused(facts: &Facts) -> Option<Said> {
-    // A client that knows a server reports that server's reason, which is more informative than a
-    // refusal from one address.
+    // Skip this rule on a client that knows a server. It relays that server's readiness status,
+    // which is more informative than a refused join at one address.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
@@ -223,7 +225,8 @@ fn join_refused(facts: &Facts) -> Option<Said> {
     Some(words::with_note(stranger.clone(), &waits.line))
 }
 
-/// Whether the agents that we refused would be enough to reach `bootstrap_expect`.
+/// Whether this agent refused at least as many agents as it lacks servers for `bootstrap_expect`.
+/// If so, they may be the missing servers.
 fn refused_would_suffice(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }
@@ -233,8 +236,8 @@ fn alone(facts: &Facts) -> Option<Said> {
     if !facts.is_alone && !waits_for_sources {
         return None;
     }
-    // If the bootstrap has a reason, prefer it to `PeersUnreachable` and `NoSources`: it already
-    // lists the unreachable addresses and counts the missing servers.
+    // Do not report `PeersUnreachable` or `NoSources` if the bootstrap has its own status message.
+    // That message already lists the unreachable addresses and counts the missing servers.
     let has_bootstrap_reason = facts
         .founding
         .as_ref()
@@ -269,7 +272,7 @@ fn alone(facts: &Facts) -> Option<Said> {
     Some(words::with_silent_sources(said, &asked))
 }
 
-/// Whether the source's first attempt is still running.
+/// Whether the join source's first attempt to find and join other agents is still running.
 fn is_first_attempt(source: &Source) -> bool {
     source.doing.is_busy() && source.attempt <= 1 && source.failure.is_none()
 }

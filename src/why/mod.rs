@@ -22,17 +22,17 @@
 //! 5. **A TLS mismatch on a server port**, which blocks everything after it. A mismatch on an
 //!    incoming connection is reported only if this agent is otherwise just waiting for others.
 //! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
-//!    rules know**: a blocked proposal, a lost ledger, a cluster to join, conflicting settings, a
-//!    proposal in progress.
+//!    rules know**: a stuck bootstrap attempt, raft data with no record of its cluster, a cluster
+//!    to join, conflicting settings, a bootstrap in progress.
 //! 7. **A join is refused** because of the gossip key, cluster, datacenter or name, which is more
 //!    informative than "a server is missing". Agents that this agent refused are the reason only if
 //!    they could be the missing servers; otherwise they are mentioned in a note.
-//! 8. **Why no agent was found**, while this agent is alone or waits only for sources. The most
+//! 8. **Why no agent was found**, while this one is alone or waits only for join sources. The most
 //!    actionable failure comes first. A source's first attempt gets a moment to finish; if it
 //!    hangs, it is named next to the other sources' failures. If known addresses are silent, the
 //!    bootstrap's reason names them and takes precedence.
-//! 9. **No server can reach this server's port**, while it is otherwise just waiting for a proposer
-//!    or more servers.
+//! 9. **No server can reach this server's port**, while it is otherwise just waiting for more
+//!    servers, or for one of them to start the bootstrap.
 //! 10. **What the bootstrap is waiting for.**
 //! 11. **On a client** (7 and 8 apply only while it knows no server): the reason that a server
 //!     reports, or that no server answers or is known.
@@ -60,7 +60,7 @@ pub struct Said {
     pub reason: Reason,
     /// A single-line message with the details. Does not include the reason code.
     pub line: String,
-    /// The names, addresses or sources that are missing or blocking.
+    /// The node names, addresses or join sources that the agent is waiting for or is blocked by.
     pub missing: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ impl Said {
     }
 }
 
-/// A snapshot of the agent's state, from which the reason is chosen.
+/// A snapshot of the agent's state, from which `decide` works out why it is or is not ready.
 #[expect(
     clippy::struct_excessive_bools,
     reason = "each is a fact of its own, and any of them may hold with any other"
@@ -84,18 +84,19 @@ impl Said {
 pub struct Facts {
     /// Whether this agent is a server rather than a client.
     pub is_server: bool,
-    /// The steps of this agent's leave so far, one line each; `None` if it is not leaving.
+    /// This agent's progress in leaving the cluster, one line per step; `None` if it is not
+    /// leaving.
     pub leaving: Option<Vec<String>>,
     /// Set if this agent was permanently removed from its cluster.
     pub removed: Option<Said>,
     /// The cluster this agent is in.
     pub cluster: Option<ClusterId>,
-    /// No other member is alive in this agent's list.
+    /// Whether gossip knows no live member other than this agent.
     pub is_alone: bool,
     /// Whether this agent is a server that knows a leader.
     pub is_led: bool,
-    /// This agent has applied all entries that were committed when it learned of its leader, and
-    /// its node is registered in the catalogue.
+    /// Whether this agent has caught up. Its node must be in the catalogue, and it must have
+    /// applied all entries that were committed when it learned of its leader.
     pub is_current: bool,
     /// Why another agent most recently refused this agent.
     pub refusal: Option<Said>,
@@ -106,30 +107,33 @@ pub struct Facts {
     pub strangers: Vec<Said>,
     /// How many more servers `bootstrap_expect` requires.
     pub lacking: usize,
-    /// Agents with another gossip key, or none, contacted this agent recently.
+    /// Whether this agent was recently contacted by agents that use a different gossip encryption
+    /// key, or no key.
     pub is_called_with_another_key: bool,
     /// A TLS mismatch on an outgoing connection to a server.
     pub tls_called: Option<Said>,
     /// A TLS mismatch on an incoming connection.
     pub tls_caller: Option<Said>,
-    /// The state of the bootstrap; `None` on a client.
+    /// The status that the cluster bootstrap reports, such as waiting for servers; `None` on a
+    /// client.
     pub founding: Option<Said>,
     /// The voters of this server's cluster.
     pub voters: Vec<Voter>,
-    /// Servers that are alive in gossip and should have connected to this server's port, but have
-    /// not.
+    /// Servers that are alive in gossip and should have connected to this server's RPC port, but
+    /// have not. This suggests that the port is unreachable.
     pub not_calling: Vec<String>,
-    /// Other servers have a leader whose configuration includes this server, but that leader cannot
-    /// reach this server's port.
+    /// Set if the leader cannot reach this server's RPC port, although this server is in its raft
+    /// configuration. Other servers know that leader.
     pub cut_off: Option<Said>,
-    /// This server hears from the leader but cannot reach the leader's port.
+    /// Set if this server hears from the leader but cannot reach the leader's RPC port.
     pub leader_unreached: Option<Said>,
     /// Names of the other servers that are alive in gossip.
     pub servers: Vec<String>,
-    /// Known servers that are not alive, each as its name and a string with its address and status.
+    /// Known servers that are not alive in gossip, as (name, description). The description gives
+    /// the address and gossip status.
     pub gone: Vec<(String, String)>,
-    /// On a client: the reason that a server last reported, or why no server answered. `None`
-    /// before the first result.
+    /// On a client: the readiness status that a server last reported, or why no server answered.
+    /// `None` until the first request to the servers has finished.
     pub told: Option<Result<Told, String>>,
     /// The status of each join source.
     pub sources: Vec<Source>,
@@ -177,27 +181,27 @@ pub struct Source {
     pub name: String,
     /// What the source is doing.
     pub doing: Doing,
-    /// Number of attempts in the current round of lookups.
+    /// How many attempts this join source has made in the current search for other agents.
     pub attempt: u32,
     /// How long the current attempt has been running; `None` between attempts.
     pub busy_for: Option<Duration>,
-    /// Why the source's last attempt failed, if it did.
+    /// Why the join source's last attempt failed, if it did.
     pub failure: Option<Reason>,
     /// The full text of the last error. Empty if there was no error, or if it adds nothing to
     /// `failure`.
     pub error: String,
     /// The addresses whose agents refused the join in the source's last attempt.
     pub refused: Vec<Refused>,
-    /// How long ago the source's last attempt failed.
+    /// How long ago the join source's last attempt failed.
     pub failed_ago: Option<Duration>,
     /// The time until the next attempt.
     pub next_in: Option<Duration>,
 }
 
-/// The result of a join source's last successful lookup.
+/// The addresses that a join source (a `retry_join` entry) returned in its last successful lookup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// How many addresses the source listed, including this agent's own.
+    /// How many addresses the join source returned, including this agent's own.
     pub count: usize,
     /// No part of the lookup failed.
     pub is_complete: bool,
@@ -209,7 +213,8 @@ pub struct Listing {
     pub ago: Duration,
 }
 
-/// A failed part of an otherwise successful lookup.
+/// A part of a join source's address lookup that failed while the rest succeeded, such as one page
+/// of a cloud API's results.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     /// The part, such as `page 3`.
@@ -227,11 +232,11 @@ pub struct Founding {
     pub expect: Option<u32>,
     /// Names of the servers that are ready to bootstrap, including this server.
     pub here: Vec<String>,
-    /// The servers, addresses and sources that must answer before the bootstrap can continue.
+    /// The servers, addresses and join sources that must answer before the bootstrap can continue.
     pub silent: Vec<String>,
-    /// The server that proposes the bootstrap, or is about to.
+    /// The server that is asking the others to form a new cluster, or is about to.
     pub proposer: Option<String>,
-    /// The id of the proposed cluster, once there is one.
+    /// The id that the new cluster will have; `None` until a server has started the bootstrap.
     pub cluster: Option<ClusterId>,
 }
 
@@ -244,7 +249,7 @@ pub struct ServerWord {
     pub node_id: NodeId,
     /// The address that was queried.
     pub address: SocketAddr,
-    /// The server's reason, or the error of the request.
+    /// The server's readiness status, or the error from requesting it.
     pub said: Result<Said, String>,
 }
 
@@ -257,9 +262,9 @@ pub enum Doing {
     Joining,
     /// The source waits for its next attempt.
     Waiting,
-    /// The source found other agents, or is not needed now.
+    /// The join source is idle, because it found other agents or is not needed now.
     Resting,
-    /// The source is not retried until the agent restarts or joins through another source.
+    /// The agent gave up on this join source until it restarts or joins through another source.
     Ended,
 }
 

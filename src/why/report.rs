@@ -11,9 +11,9 @@ use crate::types::Reason;
 pub struct Report {
     /// The reason code and its message.
     pub said: Said,
-    /// How long this reason code has applied, even if its message changed.
+    /// How long the agent has reported the current reason code. A new message does not reset this.
     pub held: Duration,
-    /// When the reason began to apply, in milliseconds since 1970.
+    /// When the agent began to report the current reason code, in milliseconds since 1970.
     pub since_ms: u64,
     /// The agent is in a cluster.
     pub is_formed: bool,
@@ -27,7 +27,8 @@ pub struct Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Details {
-    /// The last successful lookup of each source, if any, in the order of [`Report::sources`].
+    /// Each join source's last successful address lookup, if any, in the order of
+    /// [`Report::sources`].
     pub listings: Vec<Option<Listing>>,
     /// The progress of the bootstrap; `None` on a client, and once a cluster exists.
     pub founding: Option<Founding>,

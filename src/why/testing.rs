@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Details, Doing, Founding, Gap, Listing, Refused, Report, Said, Source};
 use crate::types::Reason;
 
-/// One of three servers that waits for the two others.
+/// The report of a server that is waiting for two more servers to bootstrap a cluster of three.
 pub(crate) fn waiting() -> Report {
     Report {
         said: Said {

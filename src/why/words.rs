@@ -8,8 +8,8 @@ use crate::types::{ClusterId, Reason};
 /// Maximum number of names listed in a message. The rest appear as "N more".
 const NAMES_SHOWN: usize = 8;
 
-/// The steps to which a slow lookup's running time is rounded down in messages, longest first. A
-/// lookup times out after 30 s.
+/// The values of N in the message "no answer for N s or more" about a slow join source, longest
+/// first. The actual wait is rounded down to one of them. A lookup times out after 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),
@@ -31,8 +31,8 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     }
 }
 
-/// Appends the sources that are slow to answer. The time is rounded down so that the message rarely
-/// changes.
+/// Adds the join sources that are slow to answer to the message, with the time waited. That time is
+/// rounded down so that the message rarely changes.
 pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     let step_of = |source: &Source| {
         let busy = source.busy_for?;

@@ -1,4 +1,5 @@
-//! Invokes watch handlers and waits for them to finish.
+//! Invokes watch handlers, which receive the result of a watched query when it changes, and waits
+//! for them to finish.
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -48,9 +48,9 @@ async fn ask(http: &HttpProbe, tls: &Connector, max: usize) -> Result<Outcome, S
     Ok(Outcome { health, output })
 }
 
-/// Builds the request. If the check sets a server name for TLS, the URL's host is replaced by that
-/// name, so that SNI and the certificate check use it; the name is resolved to the addresses of the
-/// original host.
+/// Builds the request of an HTTP check. If the check sets a TLS server name, that name replaces the
+/// URL's host, so that SNI and certificate verification use it. The connection still goes to the
+/// original host's addresses.
 async fn request(
     http: &HttpProbe,
     method: &str,
@@ -92,7 +92,7 @@ async fn request(
         let value = HeaderValue::from_str(value).map_err(|_unprintable| wrong("a header"))?;
         configured.append(name, value);
     }
-    // This replaces the defaults of the same name.
+    // A configured header replaces the default header of the same name.
     headers.extend(configured);
     let client = builder.build().map_err(|error| cause(&error))?;
     let request = client.request(method, url).headers(headers);

@@ -55,8 +55,8 @@ pub(super) async fn ping(address: &str, with: Option<&ProbeTls>, tls: &Connector
     }
 }
 
-/// Passing if the server reports `SERVING` for itself, or for one of its services:
-/// `host:port/service`.
+/// Runs a gRPC health check, which passes if the server reports `SERVING`. `target` is `host:port`
+/// for the whole server, or `host:port/service` for one gRPC service.
 pub(super) async fn health(target: &str, with: Option<&ProbeTls>, tls: &Connector) -> Outcome {
     let (address, service) = target.split_once('/').unwrap_or((target, ""));
     let asking = async {
@@ -154,16 +154,16 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
 
 /// The header fields of a gRPC call, uncompressed.
 fn request_headers(authority: &str, uses_tls: bool) -> Vec<u8> {
-    // Indexed fields of the static table: `:method: POST`, and `:scheme`.
+    // `:method: POST` and `:scheme`, each encoded as an index into HPACK's static table.
     let mut block = vec![0x83, if uses_tls { 0x87 } else { 0x86 }];
-    // Literal values for names in the static table: `:path`, `:authority`, `content-type`.
+    // `:path`, `:authority` and `content-type`, each as the name's HPACK index and a literal value.
     block.push(0x04);
     put_text(&mut block, "/grpc.health.v1.Health/Check");
     block.push(0x01);
     put_text(&mut block, authority);
     block.extend_from_slice(&[0x0f, 0x10]);
     put_text(&mut block, "application/grpc");
-    // A field whose name isn't in the static table.
+    // `te` is not in HPACK's static table, so both its name and its value are literals.
     block.push(0x00);
     put_text(&mut block, "te");
     put_text(&mut block, "trailers");
@@ -178,8 +178,9 @@ fn put_text(block: &mut Vec<u8>, text: &str) {
     block.extend_from_slice(text);
 }
 
-/// An integer as HPACK encodes it: one byte if it is below `first`, otherwise `first` and then the
-/// remainder in groups of seven bits.
+/// Appends `len` as an HPACK integer. `first` is the largest value that fits the first byte's
+/// prefix. A smaller `len` takes one byte; otherwise `first` is followed by `len - first` in groups
+/// of seven bits.
 fn put_len(block: &mut Vec<u8>, len: usize, first: usize) {
     let byte = |number: usize| u8::try_from(number).unwrap_or(u8::MAX);
     if len < first {
@@ -195,7 +196,7 @@ fn put_len(block: &mut Vec<u8>, len: usize, first: usize) {
     block.push(byte(rest));
 }
 
-/// The message `HealthCheckRequest`, whose first field is the service, with gRPC's frame header.
+/// Encodes a `HealthCheckRequest` with `service` as field 1, preceded by gRPC's frame header.
 fn question(service: &str) -> Vec<u8> {
     let mut message = Vec::new();
     if !service.is_empty() {
@@ -221,7 +222,7 @@ fn state(body: &[u8]) -> Option<&'static str> {
     let (head, message) = body.split_at_checked(5)?;
     let len = u32::from_be_bytes(head.get(1..)?.try_into().ok()?);
     let message = message.get(..usize::try_from(len).ok()?)?;
-    // The first field is the state; protobuf omits it if it is 0.
+    // `0x08` is the tag of field 1, the serving status. Protobuf omits the field if it is 0.
     Some(match message {
         [0x08, 1, ..] => "SERVING",
         [0x08, 2, ..] => "NOT_SERVING",

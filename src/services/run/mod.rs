@@ -44,8 +44,8 @@ const UDP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of connections that checks have open at the same time. The value is an estimate:
 /// above an agent's number of checks, and far below its file descriptor limit.
 const SOCKETS_MAX: usize = 256;
-/// Maximum number of programs that run at the same time. The value is an estimate, meant to keep
-/// the machine from being overloaded when all checks start at once after a pause.
+/// Maximum number of check scripts that run at the same time. The value is an estimate, meant to
+/// keep the machine from being overloaded when all checks come due at once after a stall.
 const PROGRAMS_MAX: usize = 32;
 
 /// The result of a run.
@@ -76,7 +76,8 @@ struct Resources {
     catalogue: Arc<dyn Catalogue>,
 }
 
-/// How many bytes of output are kept: the agent's limit, or the check's own if that is lower.
+/// How many bytes of a check's output to keep: the lower of the agent's limit and the check's `own`
+/// limit. An `own` of 0 means that the check sets no limit.
 pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
     if own == 0 {
         of_agent
@@ -212,7 +213,8 @@ impl Resources {
 }
 
 impl Services {
-    /// The checks that need a task, keyed by the unique version number of their definition.
+    /// The checks that need a background task to run them. The key is the version number of the
+    /// check's definition, which is unique across all checks.
     fn runs(&self) -> HashMap<u64, Arc<CheckDefinition>> {
         self.read(|table| {
             let rows = table.checks.values().filter_map(|row| {

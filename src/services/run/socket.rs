@@ -56,11 +56,13 @@ pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector)
     }
 }
 
-/// Critical if the operating system reports that no process listens on the port. Many services
-/// don't answer an empty datagram, so no response means passing.
+/// Runs a UDP check by sending an empty datagram. The check is critical if the operating system
+/// reports that no process listens on the port. It passes if there is no response, because many
+/// services ignore empty datagrams.
 pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
     let probe = async {
-        // The wait for a refusal is usually too short for a name server that needs a retry.
+        // Allow the DNS lookup at least `SOCKET_TIMEOUT`. `time_limit` is meant for the wait for
+        // "port unreachable", and is usually too short for a DNS retry.
         let found = timeout(time_limit.max(SOCKET_TIMEOUT), lookup_host(address)).await;
         let found = found.map_err(|_elapsed| io::Error::other("name resolution timed out"))?;
         let to = found?.next();

@@ -25,7 +25,7 @@ pub(in crate::services) struct Connector {
 }
 
 impl Connector {
-    /// A connector that trusts the CA of `caller`, and sends its certificate.
+    /// Creates a connector that uses the CA and client certificate from these TLS client settings.
     pub(in crate::services) fn new(caller: Caller) -> Self {
         Self {
             caller,
