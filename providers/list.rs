@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::{Address, Instance, place};
 
-/// An entry of a list, in any of its forms.
+/// One entry of an address list: a plain string, a Prometheus target group, or an object.
 #[derive(Debug, Deserialize)]
 #[serde(
     untagged,
@@ -47,7 +47,7 @@ pub(crate) enum Entry {
     Text(String),
 }
 
-/// Reads `null` as an empty list or map, as programs in Go write it.
+/// Deserializes `null` as an empty list or map. Go programs write `null` for a nil slice or map.
 pub(crate) fn or_empty<'de, D, T>(value: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -56,7 +56,8 @@ where
     Option::deserialize(value).map(Option::unwrap_or_default)
 }
 
-/// The value of a label. YAML reads `7` and `true` as number and boolean.
+/// The value of a label. It need not be a string: YAML parses `7` as a number and `true` as a
+/// boolean.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Scalar {
@@ -81,7 +82,8 @@ impl Scalar {
     }
 }
 
-/// The instances in a list. `call` names where the list came from.
+/// Converts the entries of an address list to instances. `call` names the operation that fetched
+/// the list, and is recorded in each instance.
 pub(crate) fn instances(list: Vec<Entry>, call: &'static str) -> Result<Vec<Instance>, String> {
     let mut found = Vec::with_capacity(list.len());
     for entry in list {

@@ -28,14 +28,14 @@ pub(crate) const RESOLVER: Key = Key::optional(
 pub(crate) const TYPE: Key =
     Key::optional("type", "`A`, `AAAA` or `A+AAAA` (default)").choices(&["A", "AAAA", "A+AAAA"]);
 
-/// The key for the minimum number of records.
+/// The option `min_records=`: a lookup that finds fewer DNS records counts as incomplete.
 pub(crate) const MIN_RECORDS: Key = Key::optional(
     "min_records",
     "fewer records than this are a gap; with 0 no record is an empty answer and no gap",
 )
 .checked(check_count);
 
-/// Queries one kind of record, at the name server of the query.
+/// Looks up the DNS records of one type, at the name server given by `resolver=` if that is set.
 pub(crate) async fn ask(
     lookup: Lookup<'_>,
     name: &str,
@@ -47,7 +47,7 @@ pub(crate) async fn ask(
     lookup.io.dns().ask(question).await
 }
 
-/// Queries the addresses of a name, of the families that the query wants.
+/// Resolves a host name to its IPv4 and IPv6 addresses. `type=A` or `type=AAAA` selects one family.
 pub(crate) async fn addresses(lookup: Lookup<'_>, name: &str) -> Known {
     let kinds: &[RecordKind] = match lookup.query.value(TYPE.name) {
         Some("A") => &[RecordKind::A],
@@ -78,7 +78,7 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
         ..Answer::default()
     };
     if let Some(error) = known.error {
-        // A name may be created later, so it is worth another attempt even if it does not exist.
+        // Both error kinds are retryable: a name that does not exist yet may be created later.
         let kind = if error.is_absence() {
             Kind::Answer
         } else {
@@ -129,7 +129,7 @@ pub(crate) fn min_records(lookup: Lookup<'_>) -> Option<usize> {
     lookup.query.value(MIN_RECORDS.name)?.parse().ok()
 }
 
-/// The error if there are fewer records than the query wants.
+/// Returns an error if the lookup found fewer DNS records than `min_records=` requires.
 pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> {
     let wanted = min_records(lookup).filter(|wanted| found < *wanted)?;
     let error = ResolveError::new(Kind::Answer, lookup.query.provider(), "look up");

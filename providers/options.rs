@@ -1,4 +1,4 @@
-//! The keys that all providers over HTTP share.
+//! The options shared by all providers that call an HTTP API, such as `endpoint=` and `proxy=`.
 //!
 //! The tables and their checks are pure. [`route`] and [`endpoint`] read the files that they name.
 
@@ -24,8 +24,8 @@ pub(crate) const PROXY: Key = Key::secret(
 )
 .checked(check_proxy);
 
-/// How to reach the API: endpoint, proxy and certificates. For the table of every provider over
-/// HTTP.
+/// The options that say how to reach an API: endpoint, proxy and certificates. Every provider that
+/// uses HTTP includes them in `Provider::keys`.
 pub const HTTP_KEYS: &[Key] = &[
     Key::optional(
         "ca_file",
@@ -45,7 +45,8 @@ pub const HTTP_KEYS: &[Key] = &[
     PROXY,
 ];
 
-/// Credentials, for providers whose vendor has no keys of its own for them.
+/// The options for HTTP basic and bearer authentication, for providers that have no vendor-specific
+/// credential options.
 pub const LOGIN_KEYS: &[Key] = &[
     Key::secret("basic_password", "password; with `basic_user`"),
     Key::optional("basic_password_file", "file with the password"),
@@ -105,9 +106,9 @@ pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveE
 
 /// Reads the proxy and the certificates from the query, or else from the environment.
 pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
-    // Some providers map these keys to environment variables of their vendor.
+    // `value` also falls back to the vendor's environment variable, if the provider defines one.
     let given = |key| lookup.value(key);
-    // Both upper and lower case are common; curl and Go accept both.
+    // Read proxy variables in both cases (`HTTPS_PROXY`, `https_proxy`), as curl and Go do.
     let variable = |upper: &str| {
         let environment = lookup.io.environment();
         environment

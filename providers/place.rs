@@ -9,7 +9,8 @@ use crate::Host;
 /// Maximum length of a DNS name.
 const NAME_CHARS_MAX: usize = 253;
 
-/// Parses a host with an optional port. The error message is printed after the key's name.
+/// Parses a host with an optional port. An error is a sentence without its subject ("has ..."),
+/// which the caller supplies, such as the name of the option.
 pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
     let wrong = || format!("has `{text}`, which is no address or name with an optional port");
     if let Ok(ip) = text.parse() {

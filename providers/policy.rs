@@ -9,8 +9,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::keys::Key;
 use crate::{Address, AddressKind, Contact, Fate, Host, Instance, Query, QueryError};
 
-/// The keys for choosing addresses, for a provider's table. `addr_type` is in the provider's own
-/// table.
+/// The options that choose which address of an instance is joined, for use in `Provider::keys`.
+/// `addr_type` is not among them, because each provider defines its own values for it.
 pub const ADDRESS_KEYS: &[Key] = &[
     Key::optional(
         "addr",
@@ -29,9 +29,11 @@ pub const ADDRESS_KEYS: &[Key] = &[
 /// The addresses that a query wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressPolicy {
-    /// The kinds by preference. If empty, every address is used.
+    /// The address kinds, such as private IPv4, most preferred first. If empty, every address is
+    /// used.
     order: Vec<AddressKind>,
-    /// The key that set the order; `None` for the provider's default.
+    /// The option that set `order`, such as `addr`, for messages; `None` for the provider's
+    /// default.
     asked_by: Option<&'static str>,
     network: Option<Network>,
     port: Option<u16>,
@@ -44,9 +46,10 @@ enum Network {
 }
 
 impl AddressPolicy {
-    /// Reads `addr`, `addr_type` (some providers call it `address_type`), `network` and `port`.
-    /// Without the first two, or if `addr_type` is a word that only this provider knows, the
-    /// `default` order is used. An empty order accepts every address.
+    /// Reads `addr`, `addr_type` (some providers call it `address_type`), `network` and `port`. The
+    /// preferred address kinds come from `addr`, else from `addr_type`, else from `default`. A
+    /// provider-specific `addr_type` value also selects `default`. An empty list of kinds accepts
+    /// every address.
     ///
     /// # Errors
     /// [`QueryError::Value`] for an invalid value.
@@ -71,7 +74,7 @@ impl AddressPolicy {
         })
     }
 
-    /// Chooses the addresses of an instance: all addresses of the first kind that it has.
+    /// Chooses the addresses to join: all of the most preferred address kind that the instance has.
     pub fn choose(&self, instance: &Instance) -> Fate {
         if let Some(why) = &instance.dropped {
             return Fate::Dropped(why.clone());

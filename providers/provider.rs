@@ -19,15 +19,16 @@ pub trait Provider: fmt::Debug + Send + Sync {
     /// The name, as in `provider=<name>`.
     fn name(&self) -> &'static str;
 
-    /// Its description, from which help and README are generated.
+    /// The provider's description, from which the help text and the README are generated.
     fn about(&self) -> &'static About;
 
-    /// Its tables of keys, without `provider`: its own keys, sorted by name, and the shared ones
-    /// that it accepts ([`crate::ADDRESS_KEYS`], [`crate::HTTP_KEYS`], [`crate::LOGIN_KEYS`]).
+    /// The `key=value` options that the provider accepts, apart from `provider` itself. One table
+    /// has its own keys, sorted by name; the others are shared tables ([`crate::ADDRESS_KEYS`],
+    /// [`crate::HTTP_KEYS`], [`crate::LOGIN_KEYS`]).
     fn keys(&self) -> Keys;
 
-    /// Checks what the tables cannot, such as keys that exclude each other. Makes no call and does
-    /// not read the environment.
+    /// Validates rules that the definitions in `keys` cannot express, such as two options that
+    /// exclude each other. Makes no request and does not read the environment.
     ///
     /// # Errors
     /// [`QueryError::Value`] or [`QueryError::MissingKey`] for the first wrong key.
@@ -42,8 +43,8 @@ pub trait Provider: fmt::Debug + Send + Sync {
         &[]
     }
 
-    /// The directories to watch for changes of the answer; empty if it does not come from files. A
-    /// path may be relative, and its directory may not exist yet.
+    /// The directories to watch, because a change in them may change the query's result. Empty if
+    /// the result does not come from files. A path may be relative, and may not exist yet.
     #[expect(unused_variables, reason = "most read no files")]
     fn folders(&self, query: &Query) -> Vec<PathBuf> {
         Vec::new()
@@ -54,13 +55,13 @@ pub trait Provider: fmt::Debug + Send + Sync {
         Cost::Calls
     }
 
-    /// How often the API of the query may be queried. By default, there is no limit.
+    /// The rate limit for repeated lookups of this query. By default, there is no limit.
     #[expect(unused_variables, reason = "most have one pace for every query")]
     fn pace(&self, query: &Query) -> Pace {
         Pace::default()
     }
 
-    /// Adds everything that the query finds.
+    /// Runs the lookup, and adds every instance that it finds to `seen`.
     ///
     /// # Errors
     /// [`ResolveError`] for the error that ended the lookup.
@@ -78,11 +79,12 @@ pub trait Provider: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Cost {
-    /// Nothing: the answer is in the query or on this machine. It may still contain host names.
+    /// No load: the hosts are listed in the query or on this machine. Host names among them may
+    /// still have to be resolved.
     Nothing,
-    /// Queries to name servers, whose answers say how long they are valid.
+    /// The lookup sends DNS queries, whose answers have a TTL.
     Names,
-    /// Calls of an API, which may have a quota, or a program that is run.
+    /// The lookup calls an API, which may have a quota, or runs a program.
     Calls,
 }
 
@@ -103,11 +105,11 @@ pub struct Pace {
 /// backticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct About {
-    /// What it finds, such as `running EC2 instances with a tag`.
+    /// What the provider finds, such as `running EC2 instances with a tag`.
     pub finds: &'static str,
-    /// Where it looks for credentials, in order; empty if it needs none.
+    /// Where the provider looks for credentials, in order; empty if it needs none.
     pub credentials: &'static str,
-    /// The permissions that it needs; empty if it needs none.
+    /// The API permissions that the provider needs; empty if it needs none.
     pub permissions: &'static str,
     /// The vendor's documentation of the API; empty if there is none.
     pub link: &'static str,
@@ -128,7 +130,8 @@ pub struct Lookup<'a> {
 const SECRET_BYTES_MAX: usize = 64 << 10;
 
 impl Lookup<'_> {
-    /// The value of a key in the query, or else in the environment variable from its table.
+    /// The value of `key` in the query. Falls back to the environment variable that the provider
+    /// defines for that key, if any.
     pub fn value(&self, key: &str) -> Option<String> {
         let given = self.query.value(key).map(str::to_owned);
         given.or_else(|| {
@@ -137,9 +140,9 @@ impl Lookup<'_> {
         })
     }
 
-    /// The secret of a key: its value in the query, or else the content of the file that
-    /// `<key>_file` names, without surrounding white space, or else the environment variable from
-    /// its table.
+    /// Reads the secret option `key`. It is taken from the query, else from the file that
+    /// `<key>_file` names, else from the environment variable that the provider defines for `key`.
+    /// White space around a file's content is trimmed.
     ///
     /// # Errors
     /// [`Kind::Credentials`] if the file cannot be read, is empty, or is longer than 64 KiB.
@@ -175,7 +178,8 @@ impl Lookup<'_> {
         Err(error.with("cause", &format!("no `{key}`, `{key}_file`{variable}")))
     }
 
-    /// Reads the secret in a file that was named by a key, or by the variable from its table.
+    /// Reads a secret from the file at `path`. `key`, which errors mention, is the option that
+    /// supplied the path, directly or through its environment variable.
     pub(crate) async fn secret_file(&self, key: &str, path: &str) -> Result<Secret, ResolveError> {
         let error = || {
             let error = ResolveError::new(

@@ -29,7 +29,7 @@ pub enum QueryError {
     UnknownProvider {
         /// The given name.
         name: String,
-        /// The most similar names, or all of them.
+        /// The provider names to suggest: the most similar ones, or all if none is similar.
         valid: Vec<&'static str>,
     },
     /// go-discover has this provider, and this crate does not.
@@ -47,7 +47,7 @@ pub enum QueryError {
         provider: &'static str,
         /// The given key.
         key: String,
-        /// The most similar keys, or all of them.
+        /// The keys to suggest: the most similar ones, or all if none is similar.
         valid: Vec<&'static str>,
     },
     /// A required key is missing.
@@ -65,7 +65,8 @@ pub enum QueryError {
         provider: &'static str,
         /// The key.
         key: &'static str,
-        /// What is wrong, as a phrase that follows the key. It never contains a secret.
+        /// What is wrong with the value. It is printed after the key's name, and never contains a
+        /// secret.
         why: String,
     },
 }
@@ -94,8 +95,8 @@ fn hint(valid: &[&'static str]) -> String {
     }
 }
 
-/// A checked query. `Display` and `Debug` show `****` for secrets, and for the user and the query
-/// string of URLs.
+/// A validated `provider=... key=value` string. `Display` and `Debug` show `****` in place of
+/// secrets, including the credentials and query strings of URLs.
 #[derive(Clone)]
 pub struct Query {
     provider: &'static str,
@@ -128,7 +129,7 @@ impl Query {
         self.values.contains_key(key)
     }
 
-    /// The key with this name in the provider's tables.
+    /// The provider's definition of the key `name`; `None` if it has no such key.
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         let mut keys = self.keys.iter().copied().flatten();
         keys.find(|key| key.name == name)

@@ -87,7 +87,7 @@ impl Registry {
     }
 }
 
-/// Resolves the query with its provider from this list.
+/// Finds the query's provider among `providers`, and runs the lookup with it.
 pub(crate) async fn resolve_among(
     providers: &[&dyn Provider],
     lookup: Lookup<'_>,

@@ -8,7 +8,8 @@ use tokio::time::timeout;
 use crate::provider::{Lookup, Provider};
 use crate::{AddressPolicy, Answer, Fate, Gap, Kind, ResolveError, Seen};
 
-/// Runs a provider within the time limit, and chooses among the addresses that it saw.
+/// Runs a provider's lookup within the time limit, and chooses the addresses to join from the
+/// instances that it found.
 pub(crate) async fn run(
     provider: &dyn Provider,
     lookup: Lookup<'_>,
@@ -54,12 +55,13 @@ fn choose(provider: &dyn Provider, policy: &AddressPolicy, seen: Seen) -> Answer
     answer
 }
 
-/// Returns what was found before an error as a partial answer, if that is allowed.
+/// Decides the outcome of a lookup. After a failure, the addresses found so far become a partial
+/// answer. The error is returned instead if there are none, or if a response was malformed.
 fn finish(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, ResolveError> {
     answer.sort_and_dedup();
     if let Some(error) = failure {
-        // If a response does not have the form of the API, nothing from it is trusted. After any
-        // other error, the parts that were read before are valid.
+        // After a malformed response (`Kind::Answer`), none of the results are trusted. After any
+        // other error, the results read so far are still valid.
         if answer.contacts.is_empty() || error.kind() == Kind::Answer {
             return Err(error);
         }

@@ -17,7 +17,7 @@ impl Secret {
         Self(SecretString::from(text.into()))
     }
 
-    /// The text, for the one header or signature that needs it.
+    /// Returns the secret in plain text. Call it only where needed, as for a header or a signature.
     pub fn reveal(&self) -> &str {
         self.0.expose_secret()
     }

@@ -9,9 +9,9 @@ use std::fmt;
 /// The file is not text in a supported encoding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TextError {
-    /// What the file is instead, and what to do.
+    /// What is wrong with the file's encoding, and how to fix it.
     pub why: &'static str,
-    /// The line, from 1, if it is known.
+    /// The number of the offending line, counted from 1, if it is known.
     pub line: Option<usize>,
 }
 

@@ -11,8 +11,8 @@ const MONTHS: [&str; 12] = [
 
 /// A time in UTC, such as `2026-12-18T17:30:00Z` (RFC 3339). The first ten characters are the date.
 pub(crate) fn rfc3339(time: SystemTime) -> String {
-    // An HTTP date such as `Fri, 18 Dec 2026 17:30:00 GMT` has all parts, and the crate `httpdate`
-    // computes it.
+    // Let `httpdate` do the calendar arithmetic, then rearrange the parts of its output, such as
+    // `Fri, 18 Dec 2026 17:30:00 GMT`.
     let text = httpdate::fmt_http_date(time);
     let mut words = text.split(' ').skip(1);
     let mut word = || words.next().unwrap_or_default();

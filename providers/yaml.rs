@@ -87,7 +87,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Adds a value to the current list or map, or as a key.
+    /// Adds a parsed value to the innermost open list or map. In a map, values alternate between
+    /// being a key and being that key's value.
     fn add(&mut self, value: Value, anchor: usize, values: usize) -> Result<(), &'static str> {
         self.values = self.values.saturating_add(values);
         if self.values > VALUES_MAX {
@@ -113,7 +114,7 @@ impl Reader {
     }
 }
 
-/// The number of values in a value, including itself. Its depth is limited.
+/// Counts `value` and all values nested in it. The parser's limits bound the recursion.
 fn size(value: &Value) -> usize {
     let parts: usize = match value {
         Value::Array(list) => list.iter().map(size).sum(),
@@ -123,8 +124,8 @@ fn size(value: &Value) -> usize {
     parts.saturating_add(1)
 }
 
-/// A scalar without quotes. `007` and `1e3` stay strings, because as numbers they would be printed
-/// differently.
+/// Converts an unquoted YAML scalar to JSON. `007` and `1e3` stay strings, because as numbers they
+/// would be printed differently.
 fn plain(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,

@@ -33,7 +33,7 @@ struct Role {
     token: String,
 }
 
-/// The path of the role names in a cloud's metadata.
+/// The metadata service path that lists the IAM roles attached to this machine.
 const fn roles(cloud: Cloud) -> &'static str {
     match cloud {
         Cloud::Alibaba => "latest/meta-data/ram/security-credentials/",
@@ -42,8 +42,8 @@ const fn roles(cloud: Cloud) -> &'static str {
 }
 
 impl Account {
-    /// Reads the keys `region`, `access_key_id`, `access_key_secret` and `security_token`, and
-    /// takes what is missing from the machine's metadata.
+    /// Reads `region`, `access_key_id`, `access_key_secret` and `security_token` from the query. A
+    /// missing region or access key is fetched from this machine's metadata service.
     pub(crate) async fn find(rest: &Rest<'_>, cloud: Cloud) -> Result<Self, ResolveError> {
         let mut pair = pair(rest).await?;
         if pair.is_none()

@@ -25,8 +25,8 @@ pub(crate) enum Cloud {
     Proxmox,
 }
 
-/// Each cloud with its `cloud=` value and its display name. The value is also the name of the
-/// cloud's provider, if it has one.
+/// Each cloud with its `cloud=` value and its display name. If a cloud has a provider, `provider=`
+/// takes the same value as `cloud=`.
 const NAMES: [(Cloud, &str, &str); 19] = [
     (Cloud::Kubernetes, "k8s", "Kubernetes"),
     (Cloud::Ecs, "ecs", "Amazon ECS"),

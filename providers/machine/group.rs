@@ -1,14 +1,17 @@
-//! The key `group_of`, for clouds in which only the API knows the group of a machine.
+//! Implements `group_of=<machine id>`, which selects all machines in that machine's instance group.
+//! It is for clouds where only the API can tell which group a machine is in.
 //!
 //! This module does no I/O.
 
 use crate::{Instance, Kind, Query, QueryError, ResolveError, Rest};
 
-/// The query key whose value is a machine id. It selects all machines in that machine's group.
+/// The name of the option `group_of=<machine id>`, which selects all machines in that machine's
+/// instance group.
 pub(crate) const KEY: &str = "group_of";
 
-/// Checks that the query has either all the keys in `tag`, or `group_of` and none of them. Without
-/// a tag or a group, a lookup would match every machine of the account.
+/// Checks that the query selects machines by tag or by instance group; otherwise it would match
+/// every machine of the account. `tag` lists the tag options, such as `tag_key`. All of them are
+/// required, unless the query sets `group_of` and no tag option at all.
 pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryError> {
     if query.value(KEY).is_some() && !tag.iter().any(|key| query.has(key)) {
         return Ok(());
@@ -23,8 +26,8 @@ pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryErro
     }
 }
 
-/// The error for a machine that belongs to no group. `kind` is the vendor's term for a group. The
-/// lookup is retried, because a new machine may take a while to be listed.
+/// The error for a machine that is in no instance group. `kind` is the vendor's term for such a
+/// group. The error is retryable, because a new machine may take a while to be listed.
 pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
     let cause = format!(
         "{id} is in no {kind}; tag the machines and ask for the tag, as in `provider=auto tag_key=role tag_value=server`"
@@ -33,7 +36,8 @@ pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
         .with("cause", &cause)
 }
 
-/// Marks the instance as excluded unless it is in `members`. `None` means no group filter.
+/// Marks the instance as excluded unless its id is in `members`, the machines of the selected
+/// instance group. If `members` is `None`, nothing is excluded.
 pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance {
     let has = |all: &[String]| instance.id.as_ref().is_some_and(|id| all.contains(id));
     if members.is_none_or(has) {
@@ -43,8 +47,8 @@ pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance
     }
 }
 
-/// Returns the ids of all machines in the same group as the `group_of` machine; `None` if that key
-/// is not set. `machines` yields each machine's id and group id.
+/// For `group_of=<machine id>`, returns the ids of all machines in that machine's instance group;
+/// `None` if the query has no `group_of`. `machines` yields each machine's id and group id.
 pub(crate) fn members<'a>(
     rest: &Rest<'_>,
     kind: &str,

@@ -1,4 +1,4 @@
-//! The metadata service of the cloud that was recognised.
+//! A client for the instance metadata service of the cloud that this machine runs in.
 //!
 //! Requests do not use a proxy, because only the machine itself can reach the service. A session
 //! token is always used where the service has one, and a response header that identifies the
@@ -21,9 +21,9 @@ const ASK: &str = "ask the machine's metadata service";
 /// Maximum length of an id or name. Azure and Oracle ids reach 200 characters.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// Timeout for one request, including retries. It is short because the service responds within
-/// milliseconds or not at all (from a container beyond the hop limit), and the agent soon repeats
-/// the lookup.
+/// Timeout for one metadata request, including retries. It is short because the service either
+/// responds within milliseconds or is unreachable, for example from a container beyond its IP hop
+/// limit. After a timeout, the agent soon repeats the lookup.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requested lifetime of a token in seconds, longer than any lookup.
@@ -216,7 +216,7 @@ impl<'a> Metadata<'a> {
             call = call.header(name, value);
         }
         if self.cloud == Cloud::Linode {
-            // By default, the service responds with plain text.
+            // Ask for JSON, because this service responds with plain text by default.
             call = call.header("accept", "application/json");
         }
         let reply = call.exchange().await;

@@ -24,8 +24,8 @@ pub(crate) enum Sign {
     Word(&'static str, &'static str),
 }
 
-/// The detection rules; the first match wins. Orchestrators come before the machines that they run
-/// on, and vendors before the software that they use.
+/// The cloud detection rules; the first match wins. Orchestrators such as Kubernetes therefore come
+/// before the clouds that host them, and vendors before the platforms that they build on.
 pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Kubernetes, Sign::Present("KUBERNETES_SERVICE_HOST")),
     (Cloud::Ecs, Sign::Present("ECS_CONTAINER_METADATA_URI_V4")),

@@ -54,7 +54,8 @@ impl Records {
         self.instances.len() + places + addresses
     }
 
-    /// The next query: for the service, and for everything that is missing about its instances.
+    /// Encodes the next mDNS query. It asks for the service's instances, and for the records that
+    /// are still missing for the instances found so far.
     pub(super) fn question(&self) -> Result<Vec<u8>, ProtoError> {
         let mut message = Message::query();
         // Responders of multicast DNS ignore the id (RFC 6762, section 18.1).

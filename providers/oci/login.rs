@@ -1,5 +1,5 @@
-//! Credentials, region and compartment: from the configuration file of Oracle's own tools, or else
-//! from the instance.
+//! Finds the Oracle Cloud credentials, region and compartment. They come from the configuration
+//! file of Oracle's own tools, or else from the instance that this program runs on.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -120,7 +120,7 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
         .ok_or_else(|| failed().with("no section", wanted))
 }
 
-/// The keys of a section. Missing keys are taken from the section `DEFAULT`.
+/// Parses the section `wanted` of an INI file. Keys that it lacks are inherited from `[DEFAULT]`.
 fn section(text: &str, wanted: &str) -> Option<BTreeMap<String, String>> {
     let mut sections: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
     let mut current = "";

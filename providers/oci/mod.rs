@@ -122,7 +122,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// All pages of a list in the compartment.
+/// Fetches every page of a resource list, such as the instances, in an Oracle Cloud compartment.
 async fn all<T: DeserializeOwned>(
     rest: &Rest<'_>,
     operation: &'static str,

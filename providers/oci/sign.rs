@@ -16,7 +16,7 @@ use rustls::pki_types::pem::PemObject as _;
 use crate::auth::{self, Signer};
 use crate::io::Request;
 
-/// Signs with a private key, which Oracle knows by an id.
+/// Signs requests with an RSA private key. `id` tells Oracle which key to verify them with.
 pub(super) struct Rsa {
     pub(super) id: String,
     pub(super) key: KeyPair,

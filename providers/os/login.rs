@@ -17,7 +17,7 @@ struct Issued {
 
 #[derive(Debug, Deserialize)]
 struct Token {
-    /// `None` if the token is not for a project.
+    /// The services that the token can access; `None` if the token is not scoped to a project.
     catalog: Option<Vec<Service>>,
 }
 
@@ -148,7 +148,7 @@ fn domain(lookup: Lookup<'_>, variable: &str) -> Value {
         (None, Some(name)) => json!({"name": name}),
         (None, None) => match lookup.io.environment().value(variable) {
             Some(name) => json!({"name": name}),
-            // The id of the first domain in every installation.
+            // Fall back to the domain that every OpenStack installation starts with.
             None => json!({"id": "default"}),
         },
     }

@@ -68,7 +68,8 @@ impl Provider for OpenStack {
     }
 
     fn pace(&self, _query: &Query) -> Pace {
-        // Many clouds lock a user after a few failed logins.
+        // Wait a long time after rejected credentials: many clouds lock a user after a few failed
+        // logins.
         Pace {
             refused: Duration::from_mins(5),
             ..Pace::default()
@@ -104,7 +105,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
 }
 
-/// The members of the query's server group; `None` if `group_of` is not set.
+/// The ids of all servers in the same server group as the `group_of=` server; `None` if that option
+/// is not set.
 async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

@@ -29,7 +29,8 @@ const SECRETS: &[&str] = &[
     "token",
 ];
 
-/// Words in a name that suggest a secret, for names that are not in the lists.
+/// Substrings that make a key name look secret, such as `token` in `my_token`. They catch keys that
+/// neither a provider nor `SECRETS` lists.
 const SECRET_WORDS: &[&str] = &[
     "_secret",
     "secret_",
@@ -46,8 +47,8 @@ const SECRET_WORDS: &[&str] = &[
 /// Suffixes of keys that hold the location of a secret, such as `token_file`.
 const LOCATION_SUFFIXES: &[&str] = &["_file", "_path", "_url"];
 
-/// The key tables that decide what is secret: the table of the provider that the config string
-/// names, if it is known, and the tables of all providers.
+/// The key definitions that decide which parts of a `provider=...` string are secret. `own` has
+/// those of the provider that the string names, if it exists. `all` has those of every provider.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tables<'a> {
     pub(super) own: Option<Keys>,
@@ -67,12 +68,14 @@ impl Tables<'_> {
             .flatten()
     }
 
-    /// Whether the provider in the string has this key.
+    /// Whether the provider that the config string names accepts the key `name`.
     pub(super) fn takes(&self, name: &str) -> bool {
         name == "provider" || self.own_keys().any(|key| key.name == name)
     }
 
-    /// Whether a key is secret: by the provider's table, or else by any table or by its name.
+    /// Whether the value of the key `name` is secret. If the selected provider defines the key,
+    /// that definition decides. Any other key is secret if some provider marks it so or its name
+    /// suggests it.
     pub(super) fn is_secret(&self, name: &str) -> bool {
         match self.own_keys().find(|key| key.name == name) {
             Some(key) => key.secret,
@@ -95,15 +98,16 @@ impl Tables<'_> {
         names.any(|name| self.is_secret(name))
     }
 
-    /// The ranges to mask in a string, sorted and without overlaps. `pairs` are the pairs that
-    /// could be parsed.
+    /// The byte ranges to redact in the config string `text`, sorted and without overlaps. `pairs`
+    /// are the `key=value` pairs that could be parsed from it.
     pub(super) fn masks(&self, text: &str, pairs: &[Pair]) -> Vec<Range<usize>> {
         let (mut masks, checked) = match pairs.first().zip(pairs.last()) {
             Some((first, last)) if is_name(&first.key) => {
                 (self.pair_masks(text, pairs), last.value_at.end)
             }
             _ if words(text).any(|word| word.text == "provider") => (Vec::new(), 0),
-            // Other strings, such as addresses, are shown up to the first `=` or name of a secret.
+            // The text is not a provider query; it may be an address. Show it up to the first `=`
+            // or the first word that names a secret, such as `token`.
             _ => {
                 let urls = Urls::of(text);
                 let mut outside = words(text).filter(|word| !urls.overlap(&word.at));
@@ -134,7 +138,8 @@ impl Tables<'_> {
             let is_public = self.takes(key) && !self.is_secret(key);
             let parts = self.value_masks(key, value);
             follows_mask = !is_public || !parts.is_empty();
-            // With escape sequences, positions in the value differ from those in the string.
+            // Redact only parts of a value if it has no escape sequences. Escapes shift the
+            // offsets, so a value with escapes is redacted in full or not at all.
             let raw = text
                 .get(value_at.clone())
                 .filter(|raw| is_public && !raw.contains('\\'));
@@ -148,10 +153,11 @@ impl Tables<'_> {
         masks
     }
 
-    /// The ranges of credentials within a value that is not secret as a whole.
+    /// The byte ranges to redact in an otherwise public value, such as the password in a URL.
     fn value_masks(&self, name: &str, value: &str) -> Vec<Range<usize>> {
         let urls = Urls::of(value);
-        // An invalid value may be anything, such as `NAME=secret` in place of a variable's name.
+        // Redact an invalid value after its first `=`: the user may have written `NAME=secret`
+        // where only a variable's name was expected.
         let is_invalid = self
             .own_keys()
             .any(|key| key.name == name && key.judge(value).is_err());
@@ -163,7 +169,8 @@ impl Tables<'_> {
         starts.map(|at| at..value.len()).chain(urls.masks).collect()
     }
 
-    /// The value as it may be shown. If the provider is unknown, the key's name decides.
+    /// Returns the value of the key `name` with its secrets redacted. If the provider is unknown,
+    /// the key's name is used to guess whether the whole value is secret.
     pub(super) fn shown(&self, name: &str, value: &str) -> String {
         let is_harmless = self.takes(name) || (self.own.is_none() && !self.mentions_secret(name));
         if !is_harmless || self.is_secret(name) {
@@ -172,7 +179,7 @@ impl Tables<'_> {
         replaced(value, &merged(self.value_masks(name, value)), MASK)
     }
 
-    /// An error message about a value, without the masked parts of the value.
+    /// Redacts the secret parts of `value` wherever the error message `why` quotes them.
     pub(super) fn phrase(&self, name: &str, value: &str, why: &str) -> String {
         if self.is_secret(name) && !value.is_empty() {
             return why.replace(value, MASK);
@@ -183,13 +190,14 @@ impl Tables<'_> {
     }
 }
 
-/// Whether a string is a single name, without a separator after which a value could follow.
+/// Whether `text` is one plain word. It must not contain a separator such as `=`, `:` or a space,
+/// because a secret could follow the separator.
 pub(super) fn is_name(text: &str) -> bool {
     let is_part = |c: char| !c.is_whitespace() && !c.is_control() && !"=\"'\\:/?@,;&".contains(c);
     !text.is_empty() && text.chars().all(is_part)
 }
 
-/// Whether a name is that of a secret, or similar to one.
+/// Whether a key name suggests a secret value, even if it is misspelt, like `pasword`.
 fn looks_secret(name: &str) -> bool {
     if LOCATION_SUFFIXES
         .iter()

@@ -16,7 +16,8 @@ use crate::{Keys, QueryError};
 /// The name and the keys of a provider.
 type Table = (&'static str, Keys);
 
-/// Splits a string into pairs by the grammar only. An error shows no part of a secret.
+/// Splits a config string into `key=value` pairs, checking only the syntax. Secrets are redacted
+/// from errors.
 ///
 /// # Errors
 /// [`GrammarError`] at the first violation of the grammar.
@@ -34,12 +35,14 @@ pub(crate) fn is_secret(provider: &str, key: &str, all: &[Table]) -> bool {
     of_provider(provider, all).is_secret(key)
 }
 
-/// The value as it may be shown. If the provider is unknown, the key's name decides.
+/// Returns the value of `key` with its secrets redacted. If the provider is unknown, the key's name
+/// is used to guess whether the whole value is secret.
 pub(crate) fn value(provider: &str, key: &str, value: &str, all: &[Table]) -> String {
     of_provider(provider, all).shown(key, value)
 }
 
-/// The value of a parsed query as it may be shown.
+/// Returns one value of a parsed query with its secrets redacted. `keys` are the key definitions of
+/// the query's provider.
 pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
     let tables = Tables {
         own: Some(keys),
@@ -48,7 +51,8 @@ pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
     tables.shown(key, value)
 }
 
-/// Any string on one line, with a mask for everything that may be secret.
+/// Formats `text` on one line, replacing everything that may be secret with `mask`. The text need
+/// not be a valid config string.
 pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     let Reading { pairs, .. } = grammar::read(text);
     let masks = of_string(&pairs, all).masks(text, &pairs);
@@ -56,7 +60,8 @@ pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     shown.chars().map(visible).collect()
 }
 
-/// Masks a key's name in an error, unless the key is known or the masked string shows it too.
+/// Redacts a key name that an error quotes, because it could be a fragment of a secret. The name is
+/// kept if it is a known key, or if the redacted form of `text` shows it anyway.
 fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
     let tables = of_string(pairs, all);
     let shown = parts::replaced(text, &tables.masks(text, pairs), MASK);
@@ -66,7 +71,7 @@ fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
     }
 }
 
-/// An error about a string, without the parts of the string that must not be shown.
+/// Redacts possible secrets from an error about the config string `text`.
 pub(crate) fn masked_error(text: &str, mut error: QueryError, all: &[Table]) -> QueryError {
     let Reading { pairs, .. } = grammar::read(text);
     match &mut error {
@@ -91,7 +96,8 @@ pub(crate) fn picture(text: &str, error: &QueryError, all: &[Table]) -> Option<P
     Some(Picture::new(text, at, &masks))
 }
 
-/// The byte where the mistake is: at the name or at the value of a key.
+/// The byte offset in the config string that `error` refers to, usually the start of a key or
+/// value.
 fn position(pairs: &[Pair], error: &QueryError, tables: Tables<'_>) -> Option<usize> {
     let pair = |name: &str| pairs.iter().find(|pair| pair.key == name);
     let unknown = || pairs.iter().find(|pair| !tables.takes(&pair.key));
@@ -106,8 +112,8 @@ fn position(pairs: &[Pair], error: &QueryError, tables: Tables<'_>) -> Option<us
     }
 }
 
-/// The tables for a string: those of the first provider that it names, even if the string is broken
-/// after that.
+/// Selects the key definitions for redacting a config string, by its first `provider=` pair. This
+/// works even if the rest of the string is malformed.
 fn of_string<'a>(pairs: &[Pair], all: &'a [Table]) -> Tables<'a> {
     let named = pairs.iter().find(|pair| pair.key == "provider");
     of_provider(named.map_or("", |pair| &pair.value), all)

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-/// The URLs in a string, and their hidden parts.
+/// The positions of the URLs in a string, and of their parts that must be redacted.
 #[derive(Debug, Default)]
 pub(super) struct Urls {
     /// The range of each URL, from its `://` on.
@@ -74,9 +74,9 @@ impl Urls {
     }
 }
 
-/// The length of user and password in a URL after its scheme (RFC 3986, section 3.2.1). A password
-/// may contain characters that should be escaped. If the text after a `:` looks like a port but is
-/// none, it belongs to a password.
+/// The length of the `user:password` part of `url`, which is given without its scheme (RFC 3986,
+/// section 3.2.1). Unescaped characters in the password are tolerated: in `user:pa/ss@host`, `pa`
+/// is not a port number, so the password extends to the `@`.
 fn user(url: &str, has_scheme: bool) -> usize {
     let end = url.find(['/', '?', '#']).unwrap_or(url.len());
     let authority = url.get(..end).unwrap_or_default();
@@ -89,8 +89,8 @@ fn user(url: &str, has_scheme: bool) -> usize {
     position.unwrap_or(0)
 }
 
-/// The start of the text after the first name of a secret, as in `token=...`, `token: ...` and
-/// `--token ...`. Names inside URLs do not count.
+/// The byte offset after the first word that names a secret, as in `token=...`, `token: ...` and
+/// `--token ...`. Words inside URLs are ignored.
 pub(super) fn after_secret_name(
     text: &str,
     urls: &Urls,

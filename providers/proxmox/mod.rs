@@ -90,7 +90,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let host = match lookup.query.value("host") {
         Some(host) if host.contains(':') => format!("https://{host}"),
         Some(host) => format!("https://{host}:{PORT}"),
-        // Other programs use this variable for the same purpose.
+        // Fall back to the variable in which other Proxmox tools expect the API's URL.
         None => match lookup.io.environment().value("PROXMOX_VE_ENDPOINT") {
             Some(url) => url,
             None if lookup.query.value("endpoint").is_some() => String::new(),

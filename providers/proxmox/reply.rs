@@ -59,9 +59,9 @@ struct Failure {
     message: Option<String>,
 }
 
-/// Classifies the response to a request for a virtual machine's addresses. A missing guest agent is
-/// reported with status 500, but is not an error. Older versions give no reason in the body; for
-/// them that cause is assumed.
+/// Classifies the response to a request for a virtual machine's addresses. Proxmox reports a
+/// missing guest agent with status 500, which is not treated as an error. Older versions give no
+/// reason in the body, so a 500 without a reason is also taken as a missing guest agent.
 pub(super) fn judge_machine(reply: &Reply) -> Option<Kind> {
     let has_no_agent = |text: String| {
         text.contains("not running") || text.contains("No QEMU guest agent configured")

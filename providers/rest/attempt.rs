@@ -76,7 +76,7 @@ impl TransientFailure {
         if self.error.kind() != Kind::Throttled {
             return least;
         }
-        // Half of the remaining time is reserved for the attempts themselves.
+        // Limit the jitter to half of the remaining time, to leave time for the requests.
         let room = left.saturating_sub(least) / 2;
         let spread = doubled(JITTER_INITIAL, attempt).min(room);
         least.saturating_add(spread.mul_f64(chance))
@@ -87,7 +87,8 @@ fn doubled(first: Duration, attempt: u32) -> Duration {
     first.saturating_mul(1 << attempt.saturating_sub(1).min(16))
 }
 
-/// Makes one attempt. The inner result is final; the outer error may be retried.
+/// Sends the call once. `Err` is a transient failure that may be retried. `Ok` holds the final
+/// outcome, which is either a response or a permanent error.
 async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientFailure> {
     let lookup = call.rest.lookup;
     let left = call.rest.until.saturating_sub(lookup.io.clock().elapsed());

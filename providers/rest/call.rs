@@ -119,8 +119,8 @@ impl<'r> Call<'r> {
         &self.url
     }
 
-    /// Sends the call, and parses the response as JSON. The fields that identify the type should be
-    /// required: if a list has `#[serde(default)]`, any other object looks like an empty list.
+    /// Sends the call, and parses the response as JSON. `T` should have required fields: with
+    /// `#[serde(default)]` on its list, an unrelated JSON object would parse as an empty list.
     ///
     /// # Errors
     /// Like [`Call::send`], and [`Kind::Answer`] for an empty body, a web page, or JSON with an

@@ -29,8 +29,8 @@ pub(super) const KEYS: &[Key] = &[
 /// The default zone of go-discover.
 pub(super) const DEFAULT_ZONE: &str = "fr-par-1";
 
-/// The regions with their number of zones (scaleway-sdk-go, `scw/locality.go`, read 2026). Newer
-/// ones can be selected by `zone`.
+/// The known regions, each with its number of zones (scaleway-sdk-go, `scw/locality.go`, read
+/// 2026). Zones added since then can be selected with `zone=`.
 const REGIONS: [(&str, u8); 4] = [("fr-par", 3), ("it-mil", 1), ("nl-ams", 3), ("pl-waw", 3)];
 
 /// Old region names of go-discover. Each of them meant one zone.
@@ -73,7 +73,7 @@ fn check_zones(list: &str) -> Result<(), String> {
     }
 }
 
-/// In the API, a comma separates tags, so a tag cannot contain one.
+/// Rejects a tag that contains a comma, because the API uses commas to separate tags.
 fn check_tag(text: &str) -> Result<(), String> {
     if text.contains(',') {
         return Err("is one tag, without a comma".to_owned());

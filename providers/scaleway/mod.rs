@@ -104,7 +104,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 /// Returns the zones to search: from the query, else from this machine's region, else from
-/// `SCW_DEFAULT_REGION`, else go-discover's default. Records a gap if the region may have more.
+/// `SCW_DEFAULT_REGION`, else go-discover's default. If the region may have zones that this crate
+/// does not know, marks the result in `seen` as incomplete.
 async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
     let configured = keys::zones(
@@ -127,7 +128,8 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
             let own: reply::Own = metadata.json("conf?format=json").await?;
             let region = own.region();
             let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
-            // An old name such as `par1` stands for both the zone and the region.
+            // Check whether this machine's zone is missing from the known zones. A legacy name such
+            // as `par1` names both the zone and the region, and does not count as missing.
             let is_new_zone = own.zone != region && !zones.contains(&own.zone);
             if is_new_zone || !keys::is_known(&region) {
                 gap(&region);

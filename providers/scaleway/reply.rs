@@ -76,7 +76,8 @@ impl Own {
 }
 
 impl Server {
-    /// The region whose IPAM list has its private addresses; `None` if it is in no private network.
+    /// The region in which to ask the IPAM (IP address management) API for this server's private
+    /// addresses; `None` if the server is in no private network.
     pub(super) fn region(&self) -> Option<String> {
         let nics = self.private_nics.as_ref()?;
         let zone = self.zone.as_deref().filter(|_zone| !nics.is_empty())?;

@@ -216,7 +216,7 @@ fn add(
     }
 }
 
-/// The content of a record; `None` for the target `.`.
+/// Converts an SRV record to a `Service`; `None` for the target `.`, which means "no such service".
 fn service(record: &Record) -> Option<Service> {
     let RecordData::Srv {
         priority,

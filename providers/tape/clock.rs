@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::{BoxFuture, Clock, FakeClock, SystemClock};
 
-/// Starts with the same wall-clock time as every fake clock.
+/// A clock that follows tokio's time. Its wall-clock time starts at the same value as `FakeClock`.
 #[derive(Debug)]
 pub(crate) struct RuntimeClock(Instant);
 

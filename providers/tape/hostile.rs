@@ -1,4 +1,4 @@
-//! Bad responses. None of them may become an answer.
+//! Faulty HTTP responses for tests. A provider must turn each of them into an error.
 
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -47,7 +47,8 @@ pub(crate) enum Hostile {
 }
 
 impl Hostile {
-    /// The kind of error that it must become, for a provider without its own error codes.
+    /// The error kind that a provider must report for this response, unless it has its own error
+    /// codes.
     pub(crate) const fn kind(self) -> Kind {
         match self {
             Self::Hang | Self::Endless => Kind::Timeout,
@@ -117,7 +118,8 @@ pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked
     stream.write_all(text.as_bytes()).await.is_ok()
 }
 
-/// Writes chunks until the connection is closed. An endless body stops after the first chunk.
+/// Writes a chunked body until the client closes the connection. For `Hostile::Endless`, it writes
+/// one chunk and then hangs forever.
 async fn write_chunks(stream: &mut TcpStream, hostile: Hostile) -> bool {
     let head =
         "HTTP/1.1 200 -\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n";

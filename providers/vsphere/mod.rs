@@ -71,7 +71,8 @@ impl Provider for VSphere {
     }
 
     fn pace(&self, _query: &Query) -> Pace {
-        // By default vCenter locks a user after five failed logins within three minutes.
+        // Wait a long time after rejected credentials: by default, vCenter locks a user after five
+        // failed logins within three minutes.
         Pace {
             refused: Duration::from_mins(5),
             ..Pace::default()

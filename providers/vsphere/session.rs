@@ -47,7 +47,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
 pub(super) async fn close(rest: &Rest<'_>) {
     let rest = rest.clone().within(LOGOUT_TIMEOUT);
     let call = rest.call(Method::DELETE, "log out", "api/session");
-    // The result of the lookup is valid even if this fails.
+    // Ignore a failed logout: the result of the lookup is still valid.
     drop(call.exchange().await);
 }
 

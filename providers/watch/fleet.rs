@@ -1,5 +1,5 @@
-//! Many agents that start at once with one small API: each must soon find all others, with few
-//! calls.
+//! Simulates many agents that start at once and share one rate-limited API. Each agent must find
+//! all others quickly and with few calls.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -20,7 +20,7 @@ use crate::{
 /// The number of agents. Each has an instance in the list.
 const AGENTS: u32 = 200;
 
-/// Calls per second that the API allows, and the most at once after a quiet second.
+/// The simulated API's rate limit in calls per second, which is also its burst size.
 const RATE: f64 = 20.0;
 
 /// A provider whose list has zones.
@@ -77,7 +77,7 @@ impl Provider for Fleet {
 /// The state of the simulated API.
 #[derive(Debug)]
 struct Api {
-    /// Calls that are allowed now, and when that was computed.
+    /// The calls left in the rate limiter's token bucket, as of the time `counted`.
     tokens: f64,
     counted: Instant,
     /// Calls that were answered.

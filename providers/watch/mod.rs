@@ -157,8 +157,8 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// The next change; `None` if no more can come, because there are no queries or each failed
-    /// permanently.
+    /// Waits for the next update. Returns `None` if the watch has no queries, or once all of them
+    /// have failed permanently.
     ///
     /// # Cancel safety
     /// No update is lost.

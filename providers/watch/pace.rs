@@ -58,7 +58,8 @@ pub(super) fn delay(
         Ok(answer) => {
             let retries = answer.gaps.iter().map(|gap| gap.error.retry());
             let pauses = retries.map(|retry| again(BACKOFF_PARTIAL, retry));
-            // A part that failed permanently is requested again together with the others.
+            // Wait for the longest delay that any failed part of the lookup needs. A permanent
+            // failure adds no delay of its own, but is retried too, as the whole query is repeated.
             Some(pauses.flatten().max().unwrap_or(refresh))
         }
     };

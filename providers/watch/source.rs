@@ -18,7 +18,7 @@ pub(super) async fn run(mut state: Update, shared: Shared, sender: Sender<Update
     };
     let mut reported: Option<Update> = None;
     let mut failures = 0;
-    // A cached answer takes the place of the first lookup, and a real lookup follows at once.
+    // Report the answer cached on disk first, if there is one. A real lookup follows at once.
     let mut cached = match &shared.cache {
         Some(cache) => cache.load(&state.query).await,
         None => None,
@@ -70,7 +70,7 @@ async fn apply(state: &mut Update, answer: Answer, shared: &Shared) {
     }
 }
 
-/// The part of the state whose change causes an update.
+/// The fields of `state` that are compared between lookups. An update is sent if they differ.
 fn compared(state: &Update) -> impl PartialEq {
     let part = |gap: &Gap| (gap.part.clone(), gap.error.kind());
     let gaps: Vec<_> = state.gaps.iter().map(part).collect();

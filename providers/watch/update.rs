@@ -8,24 +8,24 @@ use std::time::SystemTime;
 use super::CacheError;
 use crate::{Contact, Gap, Host, Query, ResolveError};
 
-/// What is known about one query, and what has changed. An update is sent when contacts, gaps or
-/// the error change.
+/// The current result of one watched query, and what has changed. An update is sent when there is a
+/// change in the contacts (the hosts found), the failed parts of the lookup, or the error.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Update {
-    /// The number of the query, counted from zero in the order in which they were added.
+    /// The index of the query, counted from zero in the order of the `Watch::with_query` calls.
     pub source: usize,
     /// The query; it shows secrets as `****`.
     pub query: Query,
     /// All known contacts, sorted. Contacts of earlier answers stay until a complete answer lacks
     /// them.
     pub contacts: Vec<Contact>,
-    /// The parts that could not be read in the last answer. While there are any, contacts of
-    /// earlier answers stay.
+    /// The parts of the last lookup that failed, such as one zone. While there are any, no contacts
+    /// are removed.
     pub gaps: Vec<Gap>,
     /// Contacts with a new host or port.
     pub added: Vec<Contact>,
-    /// Contacts that are missing in a complete answer.
+    /// Contacts that were known before, but that the latest complete answer no longer lists.
     pub removed: Vec<Contact>,
     /// The time of the last complete answer; `None` if there was none yet.
     pub since: Option<SystemTime>,
@@ -33,9 +33,9 @@ pub struct Update {
     pub error: Option<ResolveError>,
     /// The time of the next lookup; `None` if the query failed permanently.
     pub next: Option<SystemTime>,
-    /// Why the last answer could not be stored.
+    /// Why the last answer could not be written to the disk cache.
     pub cache_error: Option<CacheError>,
-    /// Whether the contacts come from the stored answer, because no lookup has succeeded yet.
+    /// Whether the contacts come from the disk cache, because no lookup has succeeded yet.
     pub is_cached: bool,
 }
 

@@ -31,12 +31,13 @@ const INTERVAL_MAX: Duration = Duration::from_mins(4);
 /// most eight coordinates per second on average.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
-/// A coordinate that has moved by less than this many seconds is not written. The value is above
-/// the jitter of a local network, and below the round trip between two availability zones.
+/// Minimum distance that the coordinate must move to be published again, in seconds of round-trip
+/// time. This is above the jitter of a local network, and below the round trip between two
+/// availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 
-/// A move is also ignored if it is below this share of the coordinate's distance from the origin,
-/// because slow links have more jitter.
+/// Minimum move that is published, as a fraction of the coordinate's distance from the origin. It
+/// applies in addition to `MOVE_MIN`, because slow links have more jitter.
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
@@ -50,7 +51,8 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         let Some(own) = node.coordinate() else {
             return std::future::pending().await;
         };
-        // Servers of version 0.1 know neither the query nor the command.
+        // Wait until this node is in the catalogue and no server runs version 0.1, which can
+        // neither read nor store coordinates.
         if upgrade::has_older(&parts.gossip.members()) || !*parts.registered.borrow() {
             continue;
         }

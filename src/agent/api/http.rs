@@ -28,7 +28,7 @@ pub(crate) struct ApiListener {
     /// The address in the form that is logged.
     shown: String,
     is_tls: bool,
-    /// The address, if it is an IP address without TLS.
+    /// The listener's address if it serves plain HTTP over TCP; `None` for TLS or a unix socket.
     plain: Option<SocketAddr>,
     socket: Option<SocketFile>,
 }

@@ -52,8 +52,8 @@ impl Node for AgentNode {
 
     fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
         async {
-            // A program that sees a leader may expect this node in the catalogue, so no leader is
-            // reported until the node is registered.
+            // Report no leader until this node is registered: an API client that sees a leader may
+            // expect to find this node in the catalogue.
             let is_listed = *self.parts.registered.borrow();
             let leader = self.parts.router.ask(call::leader()).await?;
             Ok(leader.filter(|_| is_listed))

@@ -35,8 +35,8 @@ pub(crate) struct ServerPort {
 }
 
 impl ServerPort {
-    /// Starts to handle a request. Each kind gets a future of its own size, because the futures of
-    /// blocking queries stay in memory for minutes.
+    /// Decodes a request and returns the future that handles it. Each request type is boxed
+    /// separately to keep the futures small, because blocking queries stay in memory for minutes.
     fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
         let envelope: Envelope = protocol::decode(payload).map_err(malformed)?;
         let party = &caller.remote.party;

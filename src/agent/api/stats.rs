@@ -1,4 +1,4 @@
-//! The groups and keys of `quorate info`, with Consul's names.
+//! Collects the statistics that `quorate info` prints, under Consul's section and key names.
 
 use std::collections::BTreeMap;
 
@@ -134,8 +134,8 @@ fn gossip(counters: &Counters) -> Group {
     ])
 }
 
-/// The use of each gossip key, by its fingerprint. Before removing a key, an operator has to know
-/// which agents still encrypt with it.
+/// Usage statistics for each gossip encryption key, by fingerprint. Before removing a key, an
+/// operator has to know which agents still encrypt with it.
 fn keys(shown: &ShownKeys) -> Group {
     let used = |seen: &KeyUse| {
         let (from, seconds) = (seen.from.ip(), seen.last.elapsed().as_secs());

@@ -20,7 +20,7 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
-    /// An empty set, and the receiver for the name of a task that panicked.
+    /// Creates an empty task set. The returned receiver gets the name of a task that panics.
     pub(crate) fn new() -> (Self, mpsc::Receiver<String>) {
         let (panics, died) = mpsc::channel(1);
         let tasks = Self {

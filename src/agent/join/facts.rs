@@ -68,8 +68,8 @@ impl JoinDriver {
         self.check_leader();
     }
 
-    /// The minimum number of other servers expected to be alive: all other voters on a server, and
-    /// 1 on a client.
+    /// The number of other servers that should be alive; the join engine is told when fewer are. A
+    /// server expects all other voters, and a client expects one server.
     fn floor(&self) -> usize {
         match &self.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
@@ -77,7 +77,8 @@ impl JoinDriver {
         }
     }
 
-    /// The time at which the agent will have been without a leader for too long.
+    /// When the agent will search for other agents again if it still has no leader; `None` while a
+    /// leader is known.
     pub(super) fn leader_due(&self) -> Option<Instant> {
         self.leaderless.map(|since| since + LEADERLESS)
     }
@@ -103,8 +104,8 @@ impl JoinDriver {
         }
     }
 
-    /// Whether this client's server reports that it has no leader. The working cluster may then be
-    /// at other addresses.
+    /// On a client, whether the server that it probed reports having no leader. A working cluster
+    /// may then exist at other addresses.
     fn is_told_of_no_leader(&self) -> bool {
         let word = self.told.borrow();
         let said = word.as_ref().and_then(|word| word.as_ref().ok());

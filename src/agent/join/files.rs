@@ -16,15 +16,15 @@ use tokio::time::{Instant, sleep};
 use super::lookup::{HostList, Lookup};
 use crate::join::SourceId;
 
-/// Minimum interval between two reads of a file. It can be short enough for a waiting operator,
-/// because reading a typical list takes about 0.1 ms.
+/// Minimum interval between two reads of a file of join addresses. It is short so that an edit
+/// takes effect quickly. Reading a typical file takes only about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The interval is at least this many times as long as the last read took, which limits the cost of
-/// polling a large file.
+/// The polling interval is at least the duration of the last read times this factor, which limits
+/// the cost of polling a large file.
 const READ_TIME_FACTOR: u32 = 20;
 
-/// The result of reading one source, and how long it took.
+/// The result of polling one file-based join source, and how long the read took.
 struct PollResult {
     source: SourceId,
     query: Query,
@@ -35,8 +35,8 @@ struct PollResult {
 /// The join sources that are files.
 pub(super) struct Files {
     lookup: Lookup,
-    /// The content of each source at its last join attempt; `None` before the first successful
-    /// lookup.
+    /// The hosts that each file-based join source listed at its last join attempt; `None` before
+    /// its first successful lookup.
     contents: BTreeMap<SourceId, Option<HostList>>,
     polls: FuturesUnordered<BoxFuture<'static, PollResult>>,
 }
@@ -55,7 +55,8 @@ impl Files {
         files
     }
 
-    /// Records the content of a source at its latest attempt.
+    /// Remembers the hosts that a join source listed at its latest attempt, to detect later
+    /// changes.
     pub(super) fn note(&mut self, source: SourceId, text: HostList) {
         if let Some(contents) = self.contents.get_mut(&source) {
             *contents = Some(text);

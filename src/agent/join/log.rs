@@ -17,8 +17,8 @@ pub(super) fn start(sources: &Sources) {
     info!(target: "agent", cluster = "LAN", sources = sources.len(), "Joining cluster...");
 }
 
-/// Logs what the engine reports. The first failure of a round is a warning, repeated ones are debug
-/// messages.
+/// Logs a notice from the join engine. A join source's first failure is a warning, and its failed
+/// retries are debug messages.
 pub(super) fn notice(sources: &Sources, seen: &StatusTracker, notice: Notice) {
     let name = |source| sources.name(source);
     // The error string is empty if the source listed only this agent; omit the field then.
@@ -83,7 +83,7 @@ const fn cause(waker: Waker) -> &'static str {
     }
 }
 
-/// The errors of all addresses, on one line.
+/// Formats the error of each address that could not be joined, all on one line.
 pub(crate) fn failures(report: &JoinReport) -> String {
     let lines: Vec<String> = report
         .failed

@@ -54,7 +54,7 @@ impl StoredAddresses {
         Some(self.next.all.clone())
     }
 
-    /// When the deferred write is due, if there is one.
+    /// When a write that was postponed by `WRITE_INTERVAL` is due; `None` if there is none.
     pub(super) fn due_at(&self) -> Option<Instant> {
         Some(self.tried_at.filter(|_| self.is_stale)? + WRITE_INTERVAL)
     }

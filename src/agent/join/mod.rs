@@ -66,13 +66,15 @@ pub(crate) struct Inputs {
     pub(crate) end: mpsc::Sender<End>,
 }
 
-/// The result of a task, with details for the log and the status report.
+/// The result of one of the join driver's tasks, such as a lookup: the event for the join engine,
+/// plus details for the log and the status report.
 struct Done {
     event: Event,
     detail: Option<(SourceId, Detail)>,
 }
 
-/// An update to a source's status after a task. A field that is `None` keeps its previous value.
+/// An update to a join source's status after a lookup or join. A field that is `None` keeps its
+/// previous value.
 #[derive(Default)]
 struct Detail {
     /// The error message, including its causes.
@@ -178,8 +180,8 @@ impl JoinDriver {
                     self.handle(done.event);
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
-                // After a reload the sources are queried again, so that the operator sees the
-                // effect.
+                // After a configuration reload, query the join sources again, so that the operator
+                // sees the effect at once.
                 Ok(()) = self.settings.changed() => {
                     self.lookup.forget_refusals();
                     self.handle(Event::Asked);

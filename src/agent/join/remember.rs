@@ -11,8 +11,8 @@ use crate::types::{Member, MemberStatus, NodeId};
 /// Maximum number of stored addresses, which is more than a cluster has servers.
 const KEPT_MAX: usize = 64;
 
-/// The members in the order in which they are tried: live servers, failed servers, then other live
-/// members.
+/// The member addresses to store, in the order in which the next start tries to join them: live
+/// servers, failed servers, then other live members.
 pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<Home> {
     let others = members.iter().filter(|member| member.says.node_id != own);
     let mut ranked: Vec<(u8, SocketAddr, NodeId)> = others

@@ -1,4 +1,5 @@
-//! The join sources of an agent, in the order in which the engine numbers them.
+//! The join sources of an agent: the `retry_join` and `start_join` entries, and the member
+//! addresses stored by the last run. The join engine identifies each by its position.
 
 use std::net::SocketAddr;
 
@@ -41,7 +42,8 @@ impl Sources {
         Ok(Self { entries })
     }
 
-    /// Adds the addresses of the last run, which are tried first.
+    /// Adds the member addresses stored by the agent's last run as a join source that is tried
+    /// first.
     pub(crate) fn with_remembered(mut self, homes: Vec<Home>) -> Self {
         if !homes.is_empty() {
             let peers = homes.into_iter().map(|(_, addr)| addr);
@@ -106,9 +108,10 @@ impl Sources {
         self.entry(id).map(ToString::to_string).unwrap_or_default()
     }
 
-    /// What the configured sources have listed so far, as input to the bootstrap. Addresses stored
-    /// by the last run are ignored: a former cluster member has its cluster id on disk anyway, and
-    /// for a server without a cluster those peers may no longer exist.
+    /// Collects the potential servers that the configured join sources have listed, for deciding
+    /// whether to bootstrap a cluster. Addresses stored by the last run are ignored. A former
+    /// member does not need them, as it has its cluster id on disk. For a server without a cluster,
+    /// they may belong to peers that no longer exist.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
         let mut evidence = Evidence {
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
@@ -147,7 +150,8 @@ impl std::fmt::Display for Entry {
     }
 }
 
-/// Parses one entry. It may be invalid, because a program can change a loaded `Config`.
+/// Parses one `retry_join` or `start_join` entry. This can fail despite the validation at load
+/// time, because a program that embeds the agent can modify the `Config` afterwards.
 fn parse(setting: &'static str, entry: &str) -> Result<Source, AgentError> {
     let fail = |reason: String| AgentError::Source {
         setting,

@@ -26,7 +26,7 @@ pub(crate) struct SourceStatus {
 }
 
 impl SourceStatus {
-    /// A source that has not been queried yet.
+    /// The status of a join source that has not been queried yet.
     pub(super) fn initial_status(name: String) -> Self {
         Self {
             source: Source {
@@ -129,7 +129,7 @@ impl StatusTracker {
         history.map_or_else(Vec::new, |history| history.silent.clone())
     }
 
-    /// The last error of a source in full; empty if there was none.
+    /// The full message of a join source's last error; empty if there was none.
     pub(super) fn error(&self, source: SourceId) -> &str {
         self.0.get(&source).map_or("", |history| &history.error)
     }

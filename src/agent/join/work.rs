@@ -27,8 +27,8 @@ const ADDRESSES_SHOWN: usize = 50;
 /// Maximum number of partial lookup failures in the status report. They usually share one cause.
 const GAPS_SHOWN: usize = 8;
 
-/// Queries a source for its addresses. `agents` is the number of agents that share the quota of its
-/// API.
+/// Looks up the addresses of a join source. `agents` is the number of agents that share the quota
+/// of its cloud API.
 pub(super) async fn resolve(
     entry: Option<Entry>,
     lookup: Lookup,

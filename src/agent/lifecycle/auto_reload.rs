@@ -38,7 +38,8 @@ async fn poll(settings: Arc<Settings>, mut loaded: Versions) {
         };
         // Wait until two polls agree: a certificate and its key are not written at the same moment.
         if current == previous && current != loaded {
-            // A failed reload logs its reason, and is repeated after the next change.
+            // Ignore the result: a failed reload logs its own error, and is retried after the next
+            // change.
             drop(settings.request_reload().await);
             loaded.clone_from(&current);
         }

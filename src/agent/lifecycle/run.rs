@@ -119,7 +119,7 @@ async fn handle_reloads(
         let done = read_again(settings, reload).await;
         manager.reloaded();
         for request in waiting {
-            // The requester may have stopped waiting for the result.
+            // Ignore a send error: the requester may have stopped waiting for the result.
             drop(request.send(done.clone()));
         }
     }

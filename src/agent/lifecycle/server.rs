@@ -109,8 +109,8 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
     Ok(())
 }
 
-/// Opens the bootstrap record and reconciles it with the cluster id, which is stored in a separate
-/// file.
+/// Opens the on-disk record of this server's part in bootstrapping a cluster, and reconciles it
+/// with the cluster id, which is stored in a separate file.
 async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     let mut ledger_store = LedgerStore::open(base.dir.clone()).await?;
     if ledger_store.is_wiping() {
@@ -132,8 +132,8 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     Ok(ledger_store)
 }
 
-/// Deletes the raft state of a failed bootstrap proposal: one entry that was never committed, and
-/// the votes.
+/// Deletes the raft state left by a failed attempt to bootstrap a cluster: one log entry that was
+/// never committed, and the votes.
 async fn wipe(storage: Storage) -> Result<(), AgentError> {
     let place = storage.clone();
     let wiped = storage.work(move || match place {

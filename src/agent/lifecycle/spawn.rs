@@ -62,7 +62,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     }
 }
 
-/// Runs health checks, and keeps the catalogue in line with the services.
+/// Starts the tasks that run health checks and sync this agent's services to the catalogue.
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
     let (services, settings) = (parts.services.clone(), parts.settings.watch());

@@ -46,7 +46,8 @@ pub(crate) struct Base {
     pub(crate) membership: Arc<Membership>,
     pub(crate) identity: Identity,
     pub(crate) pool: Pool,
-    /// Which process is the current one for each node id.
+    /// Tracks the current process of each node, so that raft can reject a second process that runs
+    /// on a copied data directory.
     pub(crate) generations: Generations,
     /// The cluster id on disk from an earlier run.
     pub(crate) former: Option<ClusterId>,
@@ -184,7 +185,8 @@ async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Bas
         ))
     });
     let (node_id, generation, former, remembered) = read.await?;
-    // A server takes its cluster from the bootstrap record, which is opened later.
+    // Only a client uses the stored cluster id here. A server gets its cluster id later, when it
+    // opens its on-disk bootstrap state.
     let cluster = former.filter(|_| config.mode == Mode::Client);
     let membership = Arc::new(Membership::new(dir.clone(), cluster));
     let (name, datacenter) = (config.node_name.clone(), config.datacenter.clone());

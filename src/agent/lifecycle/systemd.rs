@@ -52,7 +52,7 @@ impl Manager {
         let opened = named.map(|name| {
             let to = address(&name)?;
             let socket = UnixDatagram::unbound()?;
-            // A manager that does not read must not block the agent.
+            // Never block the agent, even if systemd stops reading from the socket.
             socket.set_nonblocking(true)?;
             Ok::<_, io::Error>((socket, to))
         });
@@ -110,7 +110,7 @@ impl Manager {
         loop {
             feed.tick().await;
             if why.is_live() {
-                // The next watchdog message comes soon, so a lost one is not repeated.
+                // Do not queue a failed watchdog ping for retry: the next ping follows soon.
                 let _taken = self.send("WATCHDOG=1");
             }
         }

@@ -17,8 +17,8 @@ use crate::gossip::Gossip;
 /// clusters are known.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Adopts the cluster id that all known servers announce, unless a join source has led to a
-/// different cluster.
+/// Makes this client adopt the cluster id that all live servers announce. It holds off while the
+/// choice is ambiguous, because a join source has led to members of a different cluster.
 pub(crate) async fn run(
     gossip: Gossip,
     membership: Arc<Membership>,

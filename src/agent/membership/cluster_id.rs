@@ -9,10 +9,10 @@ use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
 use crate::types::{ClusterId, Member, MemberStatus};
 
-/// Name of the record in the data directory.
+/// Name of the record that stores the cluster id in the data directory.
 pub(crate) const RECORD: &str = "cluster";
 
-/// The cluster of this agent. It is set once and never changes.
+/// Holds the id of the cluster that this agent belongs to. Once set, the id never changes.
 #[derive(Debug)]
 pub(crate) struct Membership {
     dir: DataDir,
@@ -22,7 +22,7 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// Starts with the cluster on disk, or without one.
+    /// Creates the membership. `cluster` is the id stored by an earlier run, if there is one.
     pub(crate) fn new(dir: DataDir, cluster: Option<ClusterId>) -> Self {
         Self {
             dir,
@@ -31,7 +31,7 @@ impl Membership {
         }
     }
 
-    /// The cluster in the data directory.
+    /// Reads the cluster id that an earlier run stored in the data directory.
     ///
     /// # Errors
     /// If the record exists and cannot be read.

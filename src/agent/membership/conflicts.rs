@@ -17,12 +17,12 @@ use crate::tls::Tls;
 use crate::types::{ClusterId, Member, Reason};
 use crate::why::Said;
 
-/// How long a refusal is reported after it last happened. This is three times the default interval
-/// between the attempts of a failing join source.
+/// How long a refused join is still reported after it last happened. This is three times the
+/// default interval between the attempts of a failing join source.
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
-/// How long an agent that was refused only once is assumed to be still running. A reported problem
-/// must clear within 10 s after its cause is gone.
+/// How long an agent whose join was refused only once is assumed to be still running, and so is
+/// reported as a problem. Such a report must clear within 10 s after its cause is gone.
 const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
 /// Maximum time that a repeatedly refused agent is assumed to be still running. A running agent
@@ -33,8 +33,8 @@ const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 /// seconds, so a persistent error recurs within this time.
 const TLS_FRESH: Duration = Duration::from_secs(20);
 
-/// How long an agent without a cluster waits for the first results of all its join sources before
-/// it lets a cluster add it. The sources may lead to a different cluster.
+/// Maximum time that an agent without a cluster spends trying its own join sources before it lets a
+/// cluster that contacts it add it. It waits because those sources may lead to a different cluster.
 ///
 /// The value covers SYN retransmissions after 1 s and 3 s. A slower source must not keep a new
 /// server from joining.
@@ -80,7 +80,8 @@ fn is_still_retrying(seen: &SeenConflict, now: Instant) -> bool {
     now.saturating_duration_since(seen.last_seen) < expiry.min(REFUSED_AGENT_TTL_MAX)
 }
 
-/// Describes the conflict, with advice that is correct on either side of it.
+/// Describes a conflict between two agents, such as a duplicate name. The advice is worded to be
+/// correct whichever of the two was refused.
 fn describe(conflict: &Conflict) -> Said {
     let what = match conflict.kind {
         ConflictKind::NodeId => "node id",
@@ -125,7 +126,8 @@ pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
 }
 
-/// Lets a cluster add this agent once the agent's own join sources have been tried.
+/// Waits until this agent has tried its own join sources, then allows a cluster that contacts the
+/// agent to add it as a member.
 pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     sources_tried(evidence).await;
     gossip.open();

@@ -20,7 +20,8 @@ use crate::agent::common::End;
 use crate::agent::common::members::is_alone;
 use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
 
-/// Runs until this agent is found to be the copy, or gossip shuts down.
+/// Shuts the agent down if it turns out to run on a copy of a live member's data directory. Runs
+/// until that happens or gossip shuts down.
 pub(crate) async fn run(
     gossip: Gossip,
     mut evidence: watch::Receiver<Evidence>,
@@ -56,8 +57,8 @@ pub(crate) async fn run(
     }
 }
 
-/// What the operator should do. A configured node id does not mean that the data directory is a
-/// copy.
+/// Advice for the operator about a duplicate node id. If the id is set in the configuration, that
+/// setting is to blame. Otherwise the data directory was copied.
 const fn advice(is_id_configured: bool) -> &'static str {
     if is_id_configured {
         "a live agent has the node id that is configured here: take node_id (-node-id) out of the \

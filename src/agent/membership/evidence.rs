@@ -6,21 +6,22 @@ use std::net::SocketAddr;
 
 use crate::types::{Address, Member};
 
-/// The addresses that sources have listed, and which of them were reached.
+/// The potential servers known from the join sources: the addresses listed, and which of them were
+/// reached. It is used to decide whether a cluster may be bootstrapped.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
     /// Addresses that a source lists now.
     pub(crate) listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,
-    /// Sources that have not returned a complete result yet.
+    /// The names of the join sources that have not returned a complete result yet.
     pub(crate) open_sources: BTreeSet<String>,
-    /// Whether every source was queried, and its addresses were tried, at least once.
+    /// Whether every join source was queried, and its addresses were tried, at least once.
     pub(crate) is_first_round_over: bool,
 }
 
 impl Evidence {
-    /// Addresses that were listed, but at which no agent is known.
+    /// The addresses that a join source listed, but at which no agent is known.
     pub(crate) fn unreached(&self, members: &[Member]) -> BTreeSet<Address> {
         let is_member = |addr: &SocketAddr| {
             members

@@ -17,7 +17,8 @@ use crate::datadir::DataDir;
 use crate::gossip::{Conflict, ConflictKind, Gossip};
 use crate::types::{ClusterId, Member};
 
-/// Runs until gossip shuts down. Logs one line for each other cluster.
+/// Warns if this client meets a different cluster while none of its own servers is alive. Logs one
+/// line per such cluster, and runs until gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
     let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
     let mut told = None;

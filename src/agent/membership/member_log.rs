@@ -8,7 +8,7 @@ use tracing::info;
 
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// The generation and status of a member when it was last logged.
+/// A member's generation (a number that grows with each restart) and status, as last logged.
 type Logged = (u64, MemberStatus);
 
 /// Logs the changes of the member list until gossip shuts down.

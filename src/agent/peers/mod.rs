@@ -26,10 +26,10 @@ const BATCHES_MAX: usize = 256;
 /// `None` before the first probe.
 pub(crate) type ServerReason = Option<Result<Told, String>>;
 
-/// Probes to send together, and the signal that their results are in the table.
+/// Probes to send together, and a channel that signals when their results are in the peer table.
 type Batch = (Vec<Probe>, oneshot::Sender<()>);
 
-/// The table, and the member list that its rows were made from.
+/// The peer table, and the gossip member list that it was last updated from.
 type Synced = (Table, Arc<[Member]>);
 
 /// Shared access to the table of peers.
@@ -48,7 +48,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// An empty table, and the task that fills it.
+    /// Creates an empty peer table, and the prober that will fill it with probe results.
     pub(crate) fn new(gossip: Gossip, pool: Pool) -> (Arc<Self>, Prober) {
         let (batches, asked) = mpsc::channel(BATCHES_MAX);
         let peers = Arc::new(Self {
@@ -69,8 +69,8 @@ impl Peers {
         self.started.elapsed()
     }
 
-    /// Calls `work` with the table and the time. The rows are updated first, so the table never
-    /// lags behind the member list.
+    /// Calls `work` with the locked peer table and the time since startup. The table is first
+    /// updated from gossip's member list, so it never lags behind.
     pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
         let (table, known) = &mut *lock(&self.table);
         let (members, now) = (self.gossip.members(), self.now());

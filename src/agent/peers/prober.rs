@@ -32,7 +32,8 @@ const CLIENT_RETRY: Duration = Duration::from_millis(250);
 /// Total number of servers that a client probes if the first is unresponsive or has no leader. With
 /// two of five servers down, at least one of any three responds.
 const CLIENT_TRIES: usize = 3;
-/// A client probes and ranks all servers after this time plus up to 50% jitter, as in Consul.
+/// Interval at which a client probes all servers to choose its preferred one again. Up to 50%
+/// jitter is added, as in Consul.
 const RANK_EVERY: Duration = Duration::from_mins(2);
 /// After servers were added or removed, a client ranks the servers again at a random moment within
 /// this time. That way a new server soon gets its share of clients, but not all at once.
@@ -55,13 +56,15 @@ impl Prober {
         }
     }
 
-    /// Runs on a server until the agent stops.
+    /// Runs a server's probe rounds, and the probes that other tasks request, until the agent
+    /// stops.
     pub(crate) async fn run_server(self, raft: Raft, cluster: watch::Receiver<Option<ClusterId>>) {
         let peers = Arc::clone(&self.peers);
         tokio::join!(server_rounds(&peers, raft, cluster), self.send_batches());
     }
 
-    /// Runs on a client until the agent stops.
+    /// Runs a client's probe rounds, and the probes that other tasks request, until the agent
+    /// stops.
     pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
         let peers = Arc::clone(&self.peers);
         tokio::join!(client_rounds(&peers, registered), self.send_batches());

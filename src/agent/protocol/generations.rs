@@ -13,7 +13,8 @@ use tokio::sync::watch;
 use crate::gossip::Gossip;
 use crate::types::{Member, MemberStatus, NodeId, RaftId};
 
-/// The current generation of each node, from gossip. Clones share it.
+/// The current generation of each node, according to gossip. A generation is a number that grows
+/// with each start of an agent, and so identifies one process. Clones share the state.
 #[derive(Debug, Clone)]
 pub(crate) struct Generations {
     own: u64,
@@ -25,13 +26,13 @@ type MemberWatch = watch::Receiver<Arc<[Member]>>;
 /// Why a raft message or response is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Stale {
-    /// Gossip does not know the node, or not yet.
+    /// The sender is not in gossip's member list, at least not yet.
     #[error("the sender is not a member here yet")]
     Unknown,
-    /// Gossip knows a newer generation of the node.
+    /// Gossip knows a process with the sender's node id that started later than the sender.
     #[error("node-id-conflict: a process that was started later is the member with this node id")]
     Past,
-    /// An older generation of the node is a live member.
+    /// A process with the sender's node id that started earlier is still a live member.
     #[error(
         "node-id-conflict: a process that was started earlier is the living member with this node id"
     )]
@@ -57,7 +58,7 @@ impl Generations {
         self.own
     }
 
-    /// Checks the sender of a message.
+    /// Checks that a message comes from the process that gossip considers current for `node_id`.
     ///
     /// # Errors
     /// The sender is not the current process of its node.
@@ -65,7 +66,7 @@ impl Generations {
         self.check(|member| member.says.node_id == node_id, generation)
     }
 
-    /// Checks the sender of a response from a raft node.
+    /// Checks that a response comes from the process that gossip considers current for `raft_id`.
     ///
     /// # Errors
     /// The sender is not the current process of the node with that raft id.

@@ -20,26 +20,27 @@ pub struct BrokenOff {
 pub enum Left {
     /// The old cluster, unchanged.
     Nothing,
-    /// The state that an earlier interrupted recovery left, unchanged.
+    /// This run changed nothing, but an earlier interrupted recovery is still unfinished.
     Earlier,
-    /// The old cluster, plus the file `recovery.record`, which makes the next start run the
-    /// recovery.
+    /// The old cluster's data is unchanged, but the file `recovery.record` was written, so the next
+    /// start runs the recovery.
     Begun {
         /// The files that trigger the recovery: `recovery.record`, and `peers.json` if it was used.
         asking: Vec<PathBuf>,
     },
-    /// A mixture of the old cluster and the new one, and the file `recovery.record`.
+    /// The data is partly the old cluster's and partly the new one's. `recovery.record` still
+    /// exists.
     Half {
         /// The directory with the backup of the old cluster.
         backup: PathBuf,
     },
-    /// The new cluster. Only the removal of the file `recovery.record` is outstanding.
+    /// The new cluster's data is complete, but the file `recovery.record` has yet to be removed.
     Noted {
         /// The path of `recovery.record`.
         record: PathBuf,
     },
-    /// The new cluster. `recovery.record` is removed, but could reappear if the power fails right
-    /// now.
+    /// The new cluster's data is complete and `recovery.record` is removed. The file could still
+    /// reappear if the power fails right now.
     Done,
 }
 

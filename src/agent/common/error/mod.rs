@@ -19,8 +19,8 @@ use crate::tls::TlsError;
 pub enum End {
     /// The agent left the cluster, as an operator asked.
     Left,
-    /// The bootstrap proposal that this server had accepted has failed. Start the agent again with
-    /// the same configuration: it then deletes the proposal's raft state and belongs to no cluster.
+    /// This server took part in a failed attempt to bootstrap a cluster. Start the agent again with
+    /// the same configuration: it then deletes that attempt's raft state and belongs to no cluster.
     Restart,
     /// A part of the agent failed; the text says which part and why.
     Failed(String),
@@ -140,7 +140,7 @@ pub enum AgentError {
         /// What is wrong with it.
         reason: String,
     },
-    /// An operation failed on some other file that the agent needs.
+    /// A file operation failed that no more specific variant covers.
     #[error("{what}: {source}")]
     File {
         /// The failed operation and the file it concerned.

@@ -61,7 +61,7 @@ pub enum RecoverError {
     /// A recovery failed partway through.
     #[error(transparent)]
     BrokenOff(#[from] BrokenOff),
-    /// An operation on another file or directory failed.
+    /// A file or directory operation failed that no more specific variant covers.
     #[error("{operation} {}", path.display())]
     File {
         /// The failed operation, such as "copy" or "rename".

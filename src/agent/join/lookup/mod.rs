@@ -27,7 +27,7 @@ const NAMES_AT_ONCE: usize = 16;
 /// covers two attempts at an unresponsive name server, plus a margin.
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
-/// The hosts and ports that a source lists, before DNS resolution.
+/// The hosts and ports that a join source lists, before DNS resolution.
 pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 
 /// Resolves sources. Clones share their state.
@@ -35,8 +35,8 @@ pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 pub(crate) struct Lookup {
     io: Arc<Io>,
     rate_limiter: RateLimiter,
-    /// Settings that providers detected automatically and that were already logged, so that each is
-    /// logged only once.
+    /// The auto-detected provider settings, such as a region, that were already logged. This keeps
+    /// each from being logged twice.
     logged: Arc<Mutex<BTreeSet<String>>>,
     /// The port for addresses without one: this agent's own gossip port, as in Consul.
     default_port: u16,
@@ -103,7 +103,7 @@ impl Source {
         }
     }
 
-    /// The provider query, if it reads local files.
+    /// The provider query of this join source, if the provider reads local files.
     pub(crate) fn of_files(&self) -> Option<&Query> {
         match self {
             Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
@@ -134,8 +134,8 @@ impl Lookup {
         }
     }
 
-    /// Looks up a source once. `agents` is the number of agents that share the quota of its API.
-    /// While the source is rate limited, its cached result is returned.
+    /// Looks up a join source once. `agents` is the number of agents that share the quota of its
+    /// cloud API. While the source is rate limited, its cached result is returned.
     pub(crate) async fn source(
         &self,
         source: &Source,
@@ -159,7 +159,7 @@ impl Lookup {
         }
     }
 
-    /// Lifts the rate limit of sources that rejected the credentials.
+    /// Allows an immediate new lookup of the join sources whose API rejected the credentials.
     pub(crate) fn forget_refusals(&self) {
         self.rate_limiter.forget_refusals();
     }
