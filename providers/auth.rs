@@ -1,4 +1,4 @@
-//! Signatures of requests, for APIs that take no plain token.
+//! Request signing, for cloud APIs that do not accept a bearer token.
 //!
 //! This module has what all of them share. Each provider adds the rules of its vendor.
 

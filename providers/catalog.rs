@@ -12,7 +12,8 @@ const END: &str = "<!-- end of the choice -->\n";
 const HEAD: &str =
     "| machines are in | string to copy | least permission | credentials |\n|---|---|---|---|\n";
 
-/// A cloud or service: its name, the name of its file if it has one, and its join string.
+/// A row of the README's table: the name of a cloud or service, its file in `config/clouds` if it
+/// has one, and its `provider=...` string.
 type Row = (&'static str, &'static str, &'static str);
 
 const ROWS: [Row; 33] = [
@@ -151,7 +152,7 @@ const ROWS: [Row; 33] = [
     ),
 ];
 
-/// The description of the string's provider, if it is in this build.
+/// The description of the provider that a `provider=...` string names; `None` if not in this build.
 fn about(string: &str) -> Option<&'static About> {
     let name = string.split(' ').next()?.strip_prefix("provider=")?;
     find(name, PROVIDERS).map(super::provider::Provider::about)

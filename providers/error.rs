@@ -13,11 +13,11 @@ use crate::grammar::is_plain;
 /// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
 
-/// Maximum delay that an API can request. Azure asks for 20 minutes, and a response that asks for a
-/// day must not stop an agent.
+/// Cap on the retry delay that an API can request. It allows the 20 minutes that Azure asks for,
+/// but keeps a response from stalling an agent for a day.
 const PAUSE_MAX: Duration = Duration::from_mins(30);
 
-/// The name of the detail with the HTTP status. It is present if the API answered.
+/// The name under which an error's context stores the HTTP status, if the API responded.
 pub(crate) const STATUS: &str = "status";
 
 /// The kind of error.
@@ -36,8 +36,7 @@ pub enum Kind {
     Unavailable,
     /// No answer within the deadline.
     Timeout,
-    /// The response does not have the form of the API: wrong structure, too large, or pages without
-    /// end.
+    /// The response is malformed or too large, or its pagination never ends.
     Answer,
     /// A bug in this crate.
     Internal,
@@ -69,7 +68,7 @@ pub enum Retry {
     Never,
     /// After a delay that the caller chooses.
     Backoff,
-    /// Not before this time has passed, because the API asked for it; at most half an hour.
+    /// Retry no sooner than this delay, which the API requested. It is capped at half an hour.
     After(Duration),
 }
 
@@ -103,8 +102,9 @@ impl ResolveError {
         Self::new(Kind::Query, provider, "check the query").with_source(why)
     }
 
-    /// Adds a detail. Control characters are removed and the text is shortened to 300 characters,
-    /// since it may come from the API. Never pass a secret.
+    /// Adds a named value, such as the HTTP status, to the error message. The text may come from
+    /// the API, so it is stripped of control characters and cut to 300 characters. Never pass a
+    /// secret.
     #[must_use]
     pub fn with(mut self, name: &'static str, detail: &str) -> Self {
         let clean = detail.chars().filter(|c| is_plain(*c));
@@ -113,7 +113,7 @@ impl ResolveError {
         self
     }
 
-    /// Adds the delay that the API asked for.
+    /// Sets how long the API asked clients to wait before retrying, as in `Retry-After`.
     #[must_use]
     pub fn with_pause(mut self, pause: Duration) -> Self {
         self.pause = Some(pause.min(PAUSE_MAX));
@@ -142,13 +142,13 @@ impl ResolveError {
         self.operation
     }
 
-    /// The details, in the order in which they were added.
+    /// The named values attached by `with`, such as the HTTP status, in the order they were added.
     pub fn context(&self) -> &[(&'static str, String)] {
         &self.context
     }
 
-    /// Whether the API refused the credentials. Without a status, none were sent, for example
-    /// because the file with the secret is missing.
+    /// Whether the API received credentials and rejected them. `false` if they could not even be
+    /// loaded, for example from a missing file: such an error has no HTTP status.
     pub(crate) fn is_refused_login(&self) -> bool {
         let is_reply = self.context.iter().any(|(name, _)| *name == STATUS);
         self.kind == Kind::Credentials && is_reply
@@ -195,8 +195,8 @@ pub(crate) fn chain<'a>(
     std::iter::successors(Some(error), |&error| error.source())
 }
 
-/// An error and its first sources on one line. Many errors quote their source, so repeated messages
-/// are left out.
+/// Formats an error and the start of its `source` chain on one line. Repeated messages are omitted,
+/// because many errors already quote their source.
 pub(crate) fn causes(error: &(dyn Error + 'static)) -> String {
     const CAUSES_MAX: usize = 8;
     let mut messages: Vec<String> = Vec::new();

@@ -1,10 +1,12 @@
-//! The table of a provider's keys. Parsing, documentation and masking use it.
+//! Declarations of the keys that a provider accepts in `provider=... key=value`. They drive
+//! parsing, documentation and the redaction of secrets.
 //!
-//! This module does no I/O. Each provider declares its table as data; [`crate::Query`] enforces it.
+//! This module does no I/O. Each provider declares its keys as data, which [`crate::Query`]
+//! validates against.
 
 pub(crate) use strsim::levenshtein as distance;
 
-/// The tables of a provider: its own keys, and those that it shares with others.
+/// All keys that a provider accepts, in several lists: its own, and shared ones like `HTTP_KEYS`.
 pub type Keys = &'static [&'static [Key]];
 
 /// Checks a value that is not empty. The error is a phrase that follows the name of the key, such
@@ -26,7 +28,7 @@ pub struct Key {
     pub choices: &'static [&'static str],
     /// Checks the value. The error message is printed after the key's name.
     pub check: Option<Check>,
-    /// The meaning and the default, on one line, for help and README.
+    /// A one-line description of the key and its default, shown in the help and the README.
     pub doc: &'static str,
 }
 
@@ -37,7 +39,7 @@ pub enum Need {
     Required,
     /// The key is required, with a value that is not empty.
     Filled,
-    /// The key may be omitted. An empty value means the same.
+    /// The key may be omitted. An empty value counts as omitted.
     Optional,
 }
 
@@ -71,8 +73,8 @@ impl Key {
         }
     }
 
-    /// An optional key whose value is never shown. If the table also has the name with the suffix
-    /// `_file`, that key names a file with the secret.
+    /// An optional key whose value is never shown. If the provider also declares `<name>_file`,
+    /// users can pass the secret in a file instead.
     pub const fn secret(name: &'static str, doc: &'static str) -> Self {
         Self {
             secret: true,
@@ -111,8 +113,8 @@ impl Key {
     }
 }
 
-/// Checks a comma-separated list of known words. `all`, if given, is the word that stands for all
-/// of them, and must be alone.
+/// Checks that a comma-separated list has only `known` words. `all` is an optional wildcard word,
+/// which is valid only on its own.
 pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Result<(), String> {
     let mut words = list.split(',').map(str::trim);
     let wrong = words.find(|word| !known.contains(word));
@@ -134,7 +136,7 @@ pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> 
     // `tag_name`, but `os` does not match `dns`.
     let letters = wrong.chars().count();
     let reach = (letters / 3).max(2).min(letters.saturating_sub(1));
-    // If the wrong name contains a valid one, as `addr_type` contains `addr`, it is probably meant.
+    // Also suggest a valid name that the wrong one merely extends, such as `addr` for `addr_type`.
     let is_longer = |name: &str| {
         let rest = wrong.strip_prefix(name);
         rest.is_some_and(|rest| rest.starts_with('_'))

@@ -190,7 +190,7 @@ pub const PROVIDERS: &[&dyn Provider] = &[
 ];
 
 impl Query {
-    /// Parses a config string, and checks everything that can be checked without a call.
+    /// Parses a `provider=... key=value` string, and validates it as far as possible without I/O.
     ///
     /// # Errors
     /// [`QueryError`] for the first mistake. It never contains a secret.
@@ -230,40 +230,39 @@ pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
     point::read(text, &tables(PROVIDERS))
 }
 
-/// Whether the value of a key must not be shown. The provider's table decides. If that does not
-/// have the key, the tables of the other providers and the key's name decide.
+/// Whether the value of `key` must be redacted, as declared by `provider`. For a key that it does
+/// not declare, this is inferred from other providers' declarations and from the key's name.
 pub fn is_secret(provider: &str, key: &str) -> bool {
     point::is_secret(provider, key, &tables(PROVIDERS))
 }
 
-/// Draws a config string with a caret under the mistake, and with secrets masked; `None` if the
-/// error is about something missing.
+/// Renders a config string with secrets redacted and a `^` under the error's position. Returns
+/// `None` if there is nothing to point at, as with a missing key.
 pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
     point::picture(text, error, &tables(PROVIDERS))
 }
 
-/// The directories in which a change may change the answer to a query; empty if the answer does not
-/// come from files. Watch these directories rather than the files, because files are often
-/// replaced.
+/// The directories to watch for changes to a query's result; empty if the result does not come from
+/// files. Watch these directories rather than the files, because files are often replaced.
 pub fn folders(query: &Query) -> Vec<PathBuf> {
     find(query.provider(), PROVIDERS).map_or_else(Vec::new, |provider| provider.folders(query))
 }
 
-/// How much load a lookup of this query puts on other systems. An unknown provider counts as an
-/// API.
+/// How much load a lookup of this query puts on other systems. An unknown provider is assumed to
+/// call a remote API.
 pub fn cost(query: &Query) -> Cost {
     find(query.provider(), PROVIDERS).map_or(Cost::Calls, Provider::cost)
 }
 
-/// How often the API of a query may be queried. For an unknown provider, there is no limit.
+/// The minimum intervals between lookups of this query. An unknown provider has no limit.
 pub fn pace(query: &Query) -> Pace {
     find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
 }
 
-/// Masks secrets in any string, and puts it on one line. For a config string, valid or not, it
-/// shows known key names, and the values that are not secret according to the provider's table,
-/// without users and query strings of URLs; everything else becomes `****`. For other strings, such
-/// as an address, it masks what follows a `=` or the name of a secret, and the same parts of URLs.
+/// Replaces possible secrets in any string with `****`, and puts it on one line. A config string,
+/// valid or not, keeps only known key names and the values that its provider declares non-secret.
+/// In other strings, such as an address, whatever follows a `=` or the name of a secret is
+/// replaced. In both cases, the user info and query string of URLs are hidden too.
 pub fn redact(text: &str) -> String {
     redact_as(text, grammar::MASK)
 }
@@ -273,8 +272,8 @@ pub fn redact_as(text: &str, mask: &str) -> String {
     point::redacted(text, mask, &tables(PROVIDERS))
 }
 
-/// Shows one value of a config string, or masks it. If the provider is unknown, the value is shown
-/// unless the key looks like that of a secret.
+/// Returns one value of a config string for display, redacted if it is secret. For an unknown
+/// provider, the value is redacted only if the key's name suggests a secret.
 pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
     point::value(provider, key, value, &tables(PROVIDERS))
 }

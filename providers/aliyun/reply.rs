@@ -152,7 +152,7 @@ impl Machine {
     }
 }
 
-/// The addresses in a list, which may contain empty strings.
+/// Parses a list of IP addresses, skipping the empty strings that the API may include.
 fn ips(list: Option<Addresses>) -> impl Iterator<Item = IpAddr> {
     let texts = list.and_then(|list| list.ip_address).into_iter().flatten();
     texts.filter_map(|text| text.parse().ok())

@@ -1,5 +1,5 @@
-//! Explains an answer without contacts: which places were searched, and why the instances found
-//! there were left out.
+//! Explains why a lookup returned no addresses: which regions or projects it searched, and why it
+//! excluded the instances that it found there.
 //!
 //! This module does no I/O. An empty answer may be right or the result of a typing error, and only
 //! a person can tell.
@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 use super::instance::shown;
 use super::{Answer, Fate, Notes};
 
-/// Maximum number of reasons that are listed, most frequent first. Three fit on one or two lines.
+/// Maximum number of reasons for excluding instances that a message lists. The most frequent come
+/// first. Three fit on one or two lines.
 const REASONS_MAX: usize = 3;
 
 impl Answer {
-    /// Why there is no contact, in a sentence without full stop; `None` if there are contacts.
+    /// Explains to the user why the lookup returned no addresses, in a sentence without a full
+    /// stop. Returns `None` if it returned any.
     pub fn why_empty(&self, notes: &Notes) -> Option<String> {
         if !self.contacts.is_empty() {
             return None;
@@ -38,7 +40,8 @@ impl Answer {
         ))
     }
 
-    /// Each reason with an example, and the number of further instances that it applies to.
+    /// Describes why instances were excluded, with one entry per reason, such as
+    /// `i-0a1b is stopped (and 2 others)`.
     fn reasons(&self) -> Vec<String> {
         let mut known: BTreeMap<&str, (String, usize)> = BTreeMap::new();
         for (instance, fate) in &self.seen {

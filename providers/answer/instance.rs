@@ -11,11 +11,11 @@ use super::{Gap, Host};
 use crate::ResolveError;
 use crate::grammar::Shown;
 
-/// Maximum length of a string about an instance in an explanation, in characters. Amazon and Azure
-/// have ids of 200 characters.
+/// Maximum number of characters of an instance's id or description that a message shows. Amazon and
+/// Azure have ids of 200 characters.
 const LABEL_CHARS_MAX: usize = 300;
 
-/// One machine, pod, task, record or line, as the vendor described it.
+/// One item that a provider found: a machine, pod, task, DNS record or line of a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Instance {
     /// The vendor's id.
@@ -32,7 +32,7 @@ pub struct Instance {
     pub addresses: Vec<Address>,
     /// The port to join at, if the provider knows it.
     pub port: Option<u16>,
-    /// The call that returned it, such as `DescribeInstances`.
+    /// The API operation that returned this instance, such as `DescribeInstances`.
     pub call: &'static str,
     /// Why the provider leaves the instance out, as a phrase such as `is stopped`; `None` if it
     /// does not.
@@ -40,7 +40,7 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// An instance without details. `call` is the call of the API that returned it.
+    /// Creates an empty instance. `call` names the API operation that returned it.
     pub fn from_call(call: &'static str) -> Self {
         Self {
             call,
@@ -62,7 +62,8 @@ impl Instance {
         self
     }
 
-    /// Leaves the instance out. `why` is a phrase that follows its name, such as `is stopped`.
+    /// Marks the instance as excluded, so that its addresses are not used. Messages print `why`
+    /// after the instance's name, so pass a phrase such as `is stopped`.
     #[must_use]
     pub fn drop_because(mut self, why: impl Into<String>) -> Self {
         self.dropped = Some(shown(&why.into()));
@@ -87,10 +88,10 @@ pub struct Address {
     pub host: Host,
     /// Public or private; `None` for a name.
     pub kind: Option<AddressKind>,
-    /// Names and ids of its network. `network=` may use any of them.
+    /// Names and ids of this address's network. A query's `network=` may match any of them.
     pub networks: Vec<String>,
-    /// Whether the address is used only if `network=` names its network. This is for further
-    /// interfaces of a machine.
+    /// Whether the address is ignored unless the query selects its network with `network=`. Set for
+    /// a machine's secondary interfaces.
     pub is_spare: bool,
 }
 
@@ -144,14 +145,14 @@ impl Address {
         }
     }
 
-    /// Adds a name or id of its network. Call this once for each.
+    /// Adds one name or id of this address's network, for a query's `network=` to match.
     #[must_use]
     pub fn in_network(mut self, network: impl Into<String>) -> Self {
         self.networks.push(network.into());
         self
     }
 
-    /// Uses the address only if `network=` names its network.
+    /// Marks the address as ignored unless the query selects its network with `network=`.
     #[must_use]
     pub const fn spare(mut self) -> Self {
         self.is_spare = true;
@@ -192,7 +193,8 @@ impl AddressKind {
     }
 }
 
-/// Whether other machines can use an address that a guest reports: neither loopback nor link-local.
+/// Whether `ip` is neither loopback nor link-local. Filters the addresses that a VM's guest OS
+/// reports down to those that other machines can use.
 pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
     let is_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
@@ -201,7 +203,7 @@ pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
     !is_local && !ip.is_loopback()
 }
 
-/// Loopback, link-local, RFC 1918, RFC 6598 and RFC 4193.
+/// Whether `ip` is loopback, link-local, or in a private range (RFC 1918, RFC 6598, RFC 4193).
 const fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => {
@@ -212,7 +214,7 @@ const fn is_private(ip: IpAddr) -> bool {
     }
 }
 
-/// Shortens a string, which may come from the vendor, to one line of an explanation.
+/// Truncates untrusted text, such as a name from a vendor's API, to one line for use in a message.
 pub(super) fn shown(text: &str) -> String {
     Shown::new(text, LABEL_CHARS_MAX).to_string()
 }
@@ -220,11 +222,11 @@ pub(super) fn shown(text: &str) -> String {
 /// The results of a lookup so far. The provider adds to them.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// The instances, including those that are left out.
+    /// All instances found, including those marked as excluded.
     pub instances: Vec<Instance>,
     /// The parts that could not be read.
     pub gaps: Vec<Gap>,
-    /// How long the results stay valid, if the source says so.
+    /// How long the results stay valid, such as a DNS TTL; `None` if unknown.
     pub fresh_for: Option<Duration>,
 }
 
@@ -234,13 +236,14 @@ impl Seen {
         self.instances.push(instance);
     }
 
-    /// Adds a part that could not be read, such as `zone eu-1`, and why.
+    /// Marks the result as incomplete because `part`, such as `zone eu-1`, could not be read.
     pub fn gap(&mut self, part: impl Into<String>, error: ResolveError) {
         let part = shown(&part.into());
         self.gaps.push(Gap { part, error });
     }
 
-    /// Records how long a part stays valid. The shortest time counts.
+    /// Limits how long the results stay valid, for example to a DNS record's TTL. If called several
+    /// times, the shortest time wins.
     pub fn fresh_for(&mut self, time: Duration) {
         self.fresh_for = self.fresh_for.into_iter().chain([time]).min();
     }

@@ -1,4 +1,5 @@
-//! The result of a lookup: contacts, and gaps for parts that could not be read.
+//! The result of a lookup: the addresses found ("contacts"), and the pages, zones or other parts
+//! that could not be read ("gaps").
 //!
 //! This module does no I/O. An answer is complete, or partial with its gaps. If nothing could be
 //! read, there is an error and no answer. An agent may join the addresses of a partial answer, but
@@ -37,7 +38,7 @@ impl fmt::Display for Host {
     }
 }
 
-/// An address with what the provider knows about it.
+/// An address that a lookup returns, with what the provider knows about the machine behind it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Contact {
     /// The address or name.
@@ -82,7 +83,7 @@ impl fmt::Display for Contact {
 /// A part that could not be read.
 #[derive(Debug, Clone)]
 pub struct Gap {
-    /// The part, such as `page 3` or `instance i-0a1b`.
+    /// What the lookup could not read, such as `page 3` or `instance i-0a1b`.
     pub part: String,
     /// Why it is missing.
     pub error: ResolveError,
@@ -93,9 +94,10 @@ pub struct Gap {
 pub enum Fate {
     /// These addresses are in the answer.
     Kept(Vec<Contact>),
-    /// It was left out, with the reason as a phrase such as `is stopped`.
+    /// The instance was excluded. The string says why, such as `is stopped`.
     Dropped(String),
-    /// It matches, but its only address is invalid, such as 0.0.0.0. It is reported as a gap.
+    /// The instance matches the query, but its only address is invalid, such as 0.0.0.0. This marks
+    /// the answer as incomplete.
     Unreachable(String),
 }
 
@@ -104,13 +106,12 @@ pub enum Fate {
 pub struct Answer {
     /// The contacts, sorted; no two share host and port.
     pub contacts: Vec<Contact>,
-    /// The parts that are missing; empty if the answer is complete.
+    /// What the lookup could not read, such as a page or zone; empty if the answer is complete.
     pub gaps: Vec<Gap>,
-    /// Every instance that was found, in the provider's order, and what happened to it.
+    /// Every instance that was found, in the provider's order, and whether it was used or excluded.
     pub seen: Vec<(Instance, Fate)>,
-    /// How long the answer stays valid according to its source, such as the smallest TTL of DNS
-    /// records. Asking earlier returns the same. `None` if unknown; zero if it may change at any
-    /// time.
+    /// How long the answer stays valid, such as the smallest TTL of its DNS records. Repeating the
+    /// lookup sooner gives the same answer. `None` if unknown; zero if it may change at any time.
     pub fresh_for: Option<Duration>,
 }
 

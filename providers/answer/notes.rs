@@ -4,8 +4,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::instance::shown;
 
-/// Collects where a lookup searched and which steps it took, also if it then fails. Pass a new one
-/// to [`Io::with_notes`](crate::Io::with_notes) for each lookup. Clones share their content.
+/// A log of where a lookup searched and what it decided, used to explain its result or failure to
+/// the user. Pass a new one to [`Io::with_notes`](crate::Io::with_notes) for each lookup. Clones
+/// share their content.
 #[derive(Debug, Clone, Default)]
 pub struct Notes(Arc<Mutex<Lines>>);
 
@@ -16,13 +17,14 @@ struct Lines {
 }
 
 impl Notes {
-    /// The regions or projects that the provider chose itself, such as `region eu-west-1 (from the
-    /// instance)`.
+    /// The regions or projects that were searched by default because the query named none, such as
+    /// `region eu-west-1 (from the instance)`.
     pub fn places(&self) -> Vec<String> {
         self.lines().places.clone()
     }
 
-    /// The steps in their order, such as `recognised AWS by sys_vendor`. They have no secrets.
+    /// The provider's decisions during the lookup, in order, such as
+    /// `recognised AWS by sys_vendor`. They contain no secrets.
     pub fn steps(&self) -> Vec<String> {
         self.lines().steps.clone()
     }

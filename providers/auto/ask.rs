@@ -10,8 +10,9 @@ use crate::{
     tables,
 };
 
-/// Builds the query for the cloud's provider from the selector in `pairs`, this machine's location,
-/// and the address keys of the original query.
+/// Builds the query that replaces `provider=auto`, such as `provider=aws region=...`. It combines
+/// `pairs`, which select the machines, with this machine's location and the original query's
+/// address options, such as `port`.
 pub(super) fn query(
     lookup: Lookup<'_>,
     cloud: Cloud,

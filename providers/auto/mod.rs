@@ -1,4 +1,4 @@
-//! Finds the other machines of this machine's group, in any cloud.
+//! `provider=auto`: finds the other machines of this machine's instance group, in any cloud.
 //!
 //! The cloud is recognised from local information such as firmware strings, without using the
 //! network. Only then is that cloud's metadata service queried for the machine's location and
@@ -131,7 +131,8 @@ async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     ))
 }
 
-/// Adds the machines with the tag of the query, or else those of this machine's group.
+/// Adds the machines that have the query's tag to `seen`. If the query has no tag, adds the members
+/// of this machine's instance group.
 async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(), ResolveError> {
     if let Some(advice) = plan::without_provider(cloud) {
         let error = ResolveError::new(Kind::Query, NAME, RECOGNISE);
@@ -144,7 +145,7 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         (Some(key), Some(value)) => Some([key, value]),
         _ => None,
     };
-    // Check this first, so that an impossible query fails without any request.
+    // Some clouds require a tag. Check that first, so that the query fails without any request.
     if let Some(advice) = plan::without_group(cloud).filter(|_advice| tag.is_none()) {
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
         return Err(error.with("cause", advice));
@@ -165,7 +166,8 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     let query = ask::query(lookup, cloud, &own, pairs)?;
     lookup.io.step(&format!("asks {query}"));
     ask::run(lookup, &query, seen).await?;
-    // A search by tag need not find this machine, for example when a client looks for servers.
+    // As a sanity check, expect this machine in the result. The exception is a search for a tag
+    // that it may not have, as when a client looks for servers.
     let must_be_there = tag.is_none() || own.has_tag;
     if must_be_there && seen.gaps.is_empty() && !own.is_among(&seen.instances) {
         let count = seen.instances.len();

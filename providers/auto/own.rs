@@ -27,23 +27,23 @@ pub(super) struct Own {
     pub(super) name: Option<String>,
     /// The machine's address, if the provider reports no id.
     pub(super) ip: Option<IpAddr>,
-    /// Query keys that select the machine's location, such as its region or project.
+    /// The `key=value` pairs that restrict a query to this machine's region, project or the like.
     pub(super) place: Pairs,
     pub(super) group: Group,
     /// Whether the metadata shows that the machine has the query's tag; `false` if unknown.
     pub(super) has_tag: bool,
 }
 
-/// How to find the other machines in this machine's group.
+/// How to find the other members of this machine's instance group, such as an Auto Scaling group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Group {
     /// The cloud's provider finds the group by the id of this machine.
     #[default]
     ById,
-    /// A query with these keys finds the group.
+    /// A provider query with these `key=value` pairs lists the instance group.
     Of(Pairs),
-    /// All machines of the group have the same value for this tag. The second field is the wildcard
-    /// that matches any value.
+    /// All members of the instance group have the same value for a tag. The fields are the tag's
+    /// name and the provider's wildcard for "any value".
     Tagged(&'static str, &'static str),
 }
 
@@ -77,7 +77,8 @@ impl Own {
     }
 }
 
-/// Reads the metadata. It also checks whether the machine has the tag, if that can be known.
+/// Reads this machine's identity, location and instance group from the cloud's metadata. Where the
+/// metadata allows, also checks whether the machine has `tag`.
 pub(super) async fn read(
     lookup: Lookup<'_>,
     cloud: Cloud,
@@ -271,7 +272,7 @@ async fn json(
         return Err(error.with("reply", "without the machine's id"));
     };
     let place = place.iter().filter_map(|(key, at)| {
-        // Vultr writes `EWR` here, and `ewr` everywhere else.
+        // Vultr's metadata has uppercase region codes (`EWR`), but its API uses `ewr`.
         let value = text(at)?;
         let is_code = cloud == Cloud::Vultr;
         Some((*key, if is_code { value.to_lowercase() } else { value }))

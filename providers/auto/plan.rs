@@ -8,7 +8,7 @@ use crate::machine::Cloud;
 /// Keys of a query with their values.
 pub(super) type Pairs = Vec<(&'static str, String)>;
 
-/// The keys that find the machines with a tag.
+/// The `key=value` pairs that make the provider for `cloud` select machines by this tag.
 pub(super) fn with_tag(cloud: Cloud, [key, value]: [&str; 2]) -> Pairs {
     let pair = |names: [&'static str; 2]| {
         let [of_key, of_value] = names;
@@ -40,7 +40,8 @@ pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
     }
 }
 
-/// Returns an error hint if a machine's group cannot be found in this cloud, so a tag is required.
+/// Returns an error hint if `provider=auto` needs a tag in this cloud, because it cannot determine
+/// a machine's instance group there.
 pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
     match cloud {
         Cloud::Ecs => Some(

@@ -1,9 +1,9 @@
 //! The regions and credentials of a lookup, and the role to assume.
 //!
-//! If the query has no credentials, the SDK's own chain finds them. If the environment is fixed,
-//! only its variables are used. Credentials are loaded before the first call, so that missing ones
-//! are reported as such and not as a failed call. If they are refused during a lookup, they are
-//! loaded once more, because credentials of a role expire after hours.
+//! If the query has no credentials, the SDK's credential chain finds them. With
+//! `Environment::Fixed`, only the given variables are used. Credentials are loaded before the first
+//! call, so that missing ones are reported as such and not as a failed call. If AWS rejects them
+//! during a lookup, they are reloaded once, because a role's credentials expire after hours.
 
 use aws_config::provider_config::ProviderConfig;
 use aws_config::web_identity_token::WebIdentityTokenCredentialsProvider;
@@ -19,11 +19,11 @@ use super::settings::{Role, Settings};
 use super::transport::Transport;
 use super::{NAME, default_region, role};
 
-/// The SDK's credential chain gets the remaining time divided by this number, because the metadata
-/// service may not answer.
+/// The timeout for the SDK's credential chain is the lookup's remaining time divided by this
+/// number. It is shorter because the metadata service may never respond.
 const SHARE: u32 = 3;
 
-/// The version of the SDK's behaviour for which this was written.
+/// Pins the AWS SDK's default behaviour to the version that this code was written for.
 fn behavior() -> BehaviorVersion {
     BehaviorVersion::v2026_01_12()
 }
@@ -142,8 +142,8 @@ async fn key_pair(lookup: Lookup<'_>) -> Result<Option<Credentials>, ResolveErro
     Ok(secret.map(|secret| Credentials::new(id, secret.reveal(), token, None, "query")))
 }
 
-/// The SDK's configuration from the environment of the process. If credentials are given, the SDK's
-/// chain is not used.
+/// Loads the SDK's configuration from the process environment. The access key in `pair`, if given,
+/// replaces the SDK's credential chain.
 async fn from_process(
     transport: &Transport,
     config: &ProviderConfig,
@@ -159,8 +159,8 @@ async fn from_process(
     if let Some(pair) = pair {
         loader = loader.credentials_provider(pair);
     } else if has("AWS_WEB_IDENTITY_TOKEN_FILE") && !has_pair {
-        // The SDK's chain would prefer a profile, and the image of a pod may contain the profile of
-        // another account.
+        // Use the web identity directly. The SDK's credential chain would prefer a profile, and a
+        // pod's image may contain a profile for another account.
         let config = config.clone().with_region(Some(region));
         let provider = WebIdentityTokenCredentialsProvider::builder().configure(&config);
         loader = loader.credentials_provider(provider.build());
@@ -172,7 +172,8 @@ async fn from_process(
     })
 }
 
-/// Region, credentials and endpoint from variables only, with the SDK's names
+/// Builds the SDK's configuration without reading profiles or metadata. Credentials and endpoint
+/// come from the standard `AWS_*` variables, but `pair` overrides the credentials
 /// (<https://docs.aws.amazon.com/sdkref/latest/guide/settings-reference.html>).
 fn from_variables(variables: &Environment, region: &str, pair: Option<Credentials>) -> SdkConfig {
     let value = |name| variables.value(name);
@@ -193,7 +194,7 @@ fn from_variables(variables: &Environment, region: &str, pair: Option<Credential
     config.build()
 }
 
-/// The credentials for the calls: those of the role, if the query has one.
+/// Loads the credentials that sign API calls. If the query has `role_arn`, assumes that role.
 async fn credentials(
     transport: &Transport,
     shared: &SdkConfig,

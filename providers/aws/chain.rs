@@ -30,7 +30,7 @@ use super::transport::{Signed, Transport, to_sdk};
 /// Maximum response size. A workload identity token has 2 KiB.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// The time limit for a response if the chain sets none. A busy STS answers within two seconds.
+/// Request timeout if the SDK's credential chain sets none. A busy STS answers within two seconds.
 const TIME_DEFAULT: Duration = Duration::from_secs(5);
 
 /// The path at which the instance's metadata service returns tokens.
@@ -42,10 +42,11 @@ const TOKEN: &str = "x-aws-ec2-metadata-token";
 /// The header with the token's lifetime in seconds.
 const TOKEN_TTL: &str = "x-aws-ec2-metadata-token-ttl-seconds";
 
-/// A placeholder that the chain gets if there is no token. It is never sent.
+/// A placeholder `IMDSv2` token, given to the SDK when the metadata service issues none. It is
+/// never sent to the service.
 const NO_TOKEN: &str = "none";
 
-/// The variable that disables requests without a token.
+/// The environment variable that forbids metadata requests without a token (`IMDSv1`).
 const ONLY_WITH_TOKEN: &str = "AWS_EC2_METADATA_V1_DISABLED";
 
 /// Sends each request once.
@@ -78,7 +79,8 @@ impl Chain {
         if request.url.path() != TOKEN_PATH || is_strict {
             let outcome = self.once(request).await;
             let has_timed_out = match &outcome {
-                // The instance requires a token, and the response with the token was lost.
+                // Count this 401 as a timeout: the metadata service requires a token, but its
+                // response to the earlier token request never arrived.
                 Ok(reply) => reply.status == 401 && self.transport.lacks_token(),
                 Err(error) => error.is_timeout(),
             };
@@ -132,7 +134,7 @@ fn internal(error: ResolveError) -> ConnectorError {
     ConnectorError::user(Box::new(error))
 }
 
-/// The response to a request for a token, with the placeholder.
+/// Fakes a successful `IMDSv2` token response, so that the SDK carries on without a real token.
 fn no_token() -> Reply {
     let life = (
         HeaderName::from_static(TOKEN_TTL),
@@ -158,7 +160,7 @@ fn failed(error: HttpError) -> ConnectorError {
     }
 }
 
-/// Whether a host is on this machine or its link, as metadata services are.
+/// Whether the URL's host may be a metadata service: loopback, link-local or in `fd00:ec2::/32`.
 fn is_local(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let host = host.trim_start_matches('[').trim_end_matches(']');

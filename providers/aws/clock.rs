@@ -22,7 +22,7 @@ pub(super) struct Offset {
     behind: Duration,
 }
 
-/// The clock for signatures. Clones share the correction.
+/// The clock used to sign requests, corrected for skew from AWS. Clones share the correction.
 #[derive(Debug, Clone)]
 pub(super) struct Clock {
     io: Io,
@@ -41,8 +41,8 @@ impl Clock {
         *self.offset.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adopts the time in the `Date` header of a rejection, if the skew is large enough to be its
-    /// cause.
+    /// Corrects this clock from the `Date` header of an error response, if the skew is large enough
+    /// to explain why AWS rejected the request.
     pub(super) fn learn(&self, refusal: &Reply) {
         let date = refusal.header("date");
         let Some(date) = date.and_then(|text| httpdate::parse_http_date(text).ok()) else {

@@ -18,11 +18,11 @@ use super::failure::HOP_LIMIT_HINT;
 use super::transport::Transport;
 use super::{NAME, task};
 
-/// Timeout for the instance's metadata service. The service responds within milliseconds, or after
-/// two seconds if its token is lost (see [`super::chain`]).
+/// Timeout for the instance's metadata service. A read takes milliseconds, or two seconds if the
+/// `IMDSv2` token request goes unanswered (see [`super::chain`]).
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The variables of Amazon's programs, in their order.
+/// The environment variables from which AWS tools read the region, in order of precedence.
 const VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
 /// EKS sets these variables in pods with a role, along with the region variables. The metadata
@@ -32,7 +32,7 @@ const POD: [&str; 2] = [
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
 ];
 
-/// A region, and the origin of its name.
+/// A region's name, and where that name was found, for use in messages.
 pub(super) type Found = (String, &'static str);
 
 /// Finds the region.

@@ -21,7 +21,7 @@ pub(super) const REQUEST_ID_HEADER: &str = "x-amzn-requestid";
 /// The operation named in errors from loading credentials.
 pub(super) const LOAD: &str = "load credentials";
 
-/// The error for a response that can be parsed, but is not what the API returns.
+/// The error for a response that parses but does not have the structure that the API documents.
 pub(super) fn shape(operation: &'static str, what: &str) -> ResolveError {
     ResolveError::new(Kind::Answer, NAME, operation).with("reply", what)
 }
@@ -50,14 +50,15 @@ pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) ->
     if has_timed_out {
         return failed(Kind::Timeout).with("hint", HOP_LIMIT_HINT);
     }
-    // A web identity or the role of a profile needs a server, which may be down.
+    // An HTTP error means an outage, not missing credentials: using a web identity or a profile's
+    // role requires a request to AWS.
     if chain(error).any(<dyn Error>::is::<HttpError>) {
         return failed(Kind::Unavailable);
     }
     failed(Kind::Credentials)
 }
 
-/// What to do if the metadata service does not answer.
+/// The hint added to an error when the instance's metadata service does not answer.
 pub(super) const HOP_LIMIT_HINT: &str = "in a container the instance's metadata needs a hop limit of 2: \
      aws ec2 modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2";
 
@@ -68,7 +69,7 @@ pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     Some(by_code.unwrap_or(by_status))
 }
 
-/// The codes of EC2, ECS, STS and the signature check, grouped by what the operator has to do.
+/// Classifies an EC2, ECS, STS or signature error code by what the operator has to do about it.
 fn of_code(code: &str) -> Option<Kind> {
     match code {
         "UnauthorizedOperation"
@@ -80,7 +81,7 @@ fn of_code(code: &str) -> Option<Kind> {
         | "NotAuthorized"
         | "RegionDisabledException"
         | "DryRunOperation" => Some(Kind::Denied),
-        // The signature contains the time, so expired requests belong to this group too.
+        // Expired requests also count as credential errors, because the signature covers the time.
         "AuthFailure"
         | "InvalidClientTokenId"
         | "SignatureDoesNotMatch"

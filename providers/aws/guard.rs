@@ -14,7 +14,8 @@ use aws_smithy_runtime_api::client::interceptors::dyn_dispatch_hint;
 #[error("the reply breaks off")]
 struct Truncated;
 
-/// Refuses a successful response that does not end with this tag.
+/// An SDK interceptor that rejects a successful response as truncated unless it ends with the given
+/// closing XML tag.
 #[derive(Debug)]
 pub(super) struct EndsWith(pub(super) &'static str);
 

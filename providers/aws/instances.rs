@@ -70,8 +70,8 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
     Ok(instance.drop_because(why))
 }
 
-/// The addresses of an instance, primary ones first. Other addresses of each interface are used
-/// only with `network=`, except IPv6 addresses, of which none is primary.
+/// Collects an instance's addresses, primary ones first. Secondary IPv4 addresses are used only if
+/// `network=` selects them. That restriction does not apply to IPv6, which has no primary address.
 fn addresses(
     machine: &Machine,
     id: &str,

@@ -5,7 +5,8 @@
 use crate::Key;
 use crate::options::{NO_PROXY, PROXY, check_url};
 
-/// Every key, sorted. The shared HTTP keys use Amazon's variable for root certificates.
+/// The keys of `provider=aws`, sorted. The common HTTP keys are repeated here, so that `ca_file`
+/// can default to `AWS_CA_BUNDLE`.
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "access_key_id",
@@ -82,7 +83,7 @@ fn is_of(text: &str, most: usize, others: &str) -> bool {
             .all(|c| c.is_ascii_alphanumeric() || others.contains(c))
 }
 
-/// A name, or an ARN that ends with one, by the rules of IAM and ECS.
+/// Checks that `text` is an ECS cluster's name or ARN, by the naming rules of ECS and IAM.
 fn check_cluster(text: &str) -> Result<(), String> {
     let name = text.rsplit('/').next().unwrap_or_default();
     let is_arn = text == name || (text.starts_with("arn:") && text.contains(":cluster/"));

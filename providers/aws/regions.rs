@@ -14,8 +14,8 @@ use super::settings::{Service, Settings};
 use super::transport::Transport;
 use super::{ec2, ecs};
 
-/// How many tenths of the remaining time each of several regions gets. A region must time out
-/// before the whole lookup does, or its own error would be lost.
+/// The timeout for each region of a multi-region lookup, in tenths of the remaining time. A region
+/// must time out before the whole lookup does, or its more specific error would be lost.
 const TENTHS: u32 = 9;
 
 /// One region of a lookup.
@@ -75,7 +75,7 @@ pub(super) async fn read(
         }
     }
     match absent {
-        // None of the regions has the cluster of the query.
+        // A missing ECS cluster is an error only if it is missing from every region.
         Some(error) if !is_there => Err(error),
         _ => Ok(()),
     }

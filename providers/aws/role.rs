@@ -19,7 +19,8 @@ use super::transport::Transport;
 
 const OPERATION: &str = "AssumeRole";
 
-/// Returns the role's credentials. The original ones only sign this call.
+/// Assumes the role and returns its credentials. The caller's own credentials are used only to sign
+/// the `AssumeRole` request.
 pub(super) async fn assume(
     transport: &Transport,
     shared: &SdkConfig,

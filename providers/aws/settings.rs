@@ -34,8 +34,8 @@ pub(super) struct Role {
     pub(super) session: String,
 }
 
-/// A checked query, without the access key: [`super::account`] reads that, because it may be in
-/// files.
+/// The validated settings of a `provider=aws` query. The access key is read separately, by
+/// [`super::account`], because it may have to be loaded from files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) service: Service,
@@ -47,12 +47,13 @@ pub(super) struct Settings {
     pub(super) cluster: Option<String>,
     pub(super) family: Option<String>,
     pub(super) role: Option<Role>,
-    /// `addr_type=public_v6` accepts every IPv6 address, as in go-discover.
+    /// Whether all IPv6 addresses count as public. Set by `addr_type=public_v6`, as in go-discover.
     takes_every_v6: bool,
 }
 
 impl Settings {
-    /// An IPv6 address. Its range decides whether it is private.
+    /// Classifies an IPv6 address as private or public by its range. With `addr_type=public_v6`, it
+    /// is always public.
     pub(super) const fn v6(&self, ip: IpAddr) -> Address {
         if self.takes_every_v6 {
             Address::public(ip)
@@ -61,7 +62,7 @@ impl Settings {
         }
     }
 
-    /// Reads and checks the keys, without a call.
+    /// Parses and validates the query without any I/O.
     pub(super) fn from_query(query: &Query) -> Result<Self, QueryError> {
         let service = service(query)?;
         check_pair(query)?;

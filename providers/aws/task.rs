@@ -10,12 +10,12 @@ use crate::{Kind, ResolveError};
 
 use super::transport::Transport;
 
-/// The variable that ECS sets in every container.
+/// The environment variable with the task metadata URL. ECS sets it in every container.
 const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
 
 const OPERATION: &str = "ask the task for its region";
 
-/// The metadata request gets the remaining time divided by this number.
+/// The timeout for the task metadata request is the lookup's remaining time divided by this number.
 const SHARE: u32 = 3;
 
 #[derive(Debug, Deserialize)]

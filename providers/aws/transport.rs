@@ -26,7 +26,7 @@ use super::clock::Clock;
 use super::failure::{REQUEST_ID_HEADER, judge};
 use super::{NAME, chain};
 
-/// Access to Amazon within the time limit of one lookup.
+/// Sends the AWS requests of one lookup and enforces its deadline.
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
     query: Query,
@@ -123,7 +123,7 @@ impl Transport {
         Ok(rest.within(self.left()).with_judge(judge))
     }
 
-    /// The SDK's HTTP client for one kind of call.
+    /// Returns an HTTP client for the SDK to use for `operation`, such as `DescribeInstances`.
     pub(super) fn calls(&self, operation: &'static str) -> Calls {
         let transport = self.clone();
         Calls {
@@ -207,14 +207,14 @@ pub(super) fn to_sdk(reply: Reply) -> Result<HttpResponse, ResolveError> {
     for (name, value) in &reply.headers {
         if let Ok(text) = value.to_str() {
             let headers = response.headers_mut();
-            // The SDK does not read headers that it cannot represent.
+            // Skip a header that the SDK cannot represent; it would not read that header anyway.
             drop(headers.try_append(name.as_str().to_owned(), text.to_owned()));
         }
     }
     Ok(response)
 }
 
-/// The SDK's HTTP client for one kind of call.
+/// The HTTP client through which the SDK sends one API operation, such as `DescribeInstances`.
 #[derive(Debug, Clone)]
 pub(super) struct Calls {
     transport: Transport,

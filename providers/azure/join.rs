@@ -33,8 +33,8 @@ pub(super) struct Found {
     pub(super) public: PublicAddresses,
     /// The API path that lists the public addresses.
     pub(super) public_path: String,
-    /// Whether to use only the interfaces of the listed machines, because the list of interfaces
-    /// also covers other machines.
+    /// Whether to ignore interfaces that belong to none of `machines`. Set when `nics` also
+    /// contains the interfaces of unrelated machines.
     pub(super) is_of_machines: bool,
 }
 
@@ -54,7 +54,7 @@ impl Found {
         self.nics.iter().any(|nic| nic_has_tag(nic, wanted))
     }
 
-    /// Whether a known machine matches, by its own tag or by that of an interface.
+    /// Whether any of `machines` has the wanted tag, either itself or on one of its interfaces.
     pub(super) fn has_match(&self, wanted: &Wanted) -> bool {
         let tagged = self.nics.iter().filter(|nic| nic_has_tag(nic, wanted));
         let mut owners = tagged.filter_map(|nic| nic.properties.virtual_machine.as_ref());

@@ -75,7 +75,7 @@ const STATES: &[&str] = &[
 /// Maximum length of a name, which is Azure's limit for resource groups.
 const NAME_CHARS_MAX: usize = 90;
 
-/// A cloud, with the addresses of its API and its login service
+/// An Azure cloud, such as the public or US Government one, with its API and login URLs
 /// (<https://learn.microsoft.com/azure/azure-government/compare-azure-government-global-azure>).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Cloud {

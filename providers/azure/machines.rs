@@ -60,7 +60,7 @@ pub(super) fn absent(settings: &Settings) -> ResolveError {
         .with("vm_scale_set", &set)
 }
 
-/// All machines of a subscription with their tags. Power states are in another list.
+/// Lists a subscription's machines with their tags. `add_power` fetches their power states.
 pub(super) async fn all(session: &Session, subscription: &str) -> Result<Machines, ResolveError> {
     let client = transport::client(session, ALL).await?;
     let list = client.virtual_machines_client().list_all(subscription);
@@ -111,12 +111,12 @@ struct Set {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SetProperties {
-    /// `None` for old scale sets, which are uniform.
+    /// The scale set's mode, uniform or flexible. Old scale sets omit it and are uniform.
     orchestration_mode: Option<String>,
 }
 
-/// Interfaces and machines of a scale set. Machines of a flexible set are ordinary machines, and
-/// the set's own list of interfaces is empty.
+/// Lists the interfaces and machines of a scale set. In flexible orchestration mode, the members
+/// are ordinary VMs, and Azure lists no interfaces under the scale set itself.
 pub(super) async fn of_set(
     session: &Session,
     subscription: &str,
@@ -148,7 +148,7 @@ pub(super) async fn of_set(
         seen,
     )
     .await?;
-    // The list is empty for flexible sets, so an interface in it means that the set is uniform.
+    // Only scale sets in uniform mode list interfaces, so finding any rules out flexible mode.
     let has_nics = !nics.is_empty();
     let mut found = Found::new(nics, format!("{path}/publicipaddresses"));
     let error = match of_uniform(&session.share(2), subscription, group, set).await {
@@ -181,7 +181,7 @@ async fn of_flexible(
         .into_stream();
     let mut machines = Machines::new();
     transport::pages(session, IN_GROUP, list, |page| {
-        // Other implementations of the API may ignore the filter.
+        // Check membership again, because other implementations of the API may ignore the filter.
         let is_member = |machine: &models::VirtualMachine| {
             let properties = machine.properties.as_ref();
             let set = properties.and_then(|all| all.virtual_machine_scale_set.as_ref());

@@ -151,7 +151,7 @@ impl Session {
         url: &Url,
         token: &Secret,
     ) -> Result<Reply, ResolveError> {
-        // `Pages` is used here only to check the URL's origin. Callers enforce the page limit.
+        // Lift the page limit, which callers enforce. `Pages` below only checks the URL's origin.
         let alone = Self {
             limits: Limits {
                 pages: usize::MAX,

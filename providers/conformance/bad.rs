@@ -1,4 +1,4 @@
-//! Bad responses of a server. None of them may become an answer.
+//! Faulty HTTP responses for the fake server to send. A provider must report each as an error.
 
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
@@ -156,7 +156,7 @@ fn reply(status: u16, more: &[(&'static str, &str)], body: &[u8]) -> Reply {
     }
 }
 
-/// Extra real time for a lookup on a busy machine, beyond its time limit.
+/// How far a lookup may overrun its deadline in real time, to allow for a busy test machine.
 const SLACK: std::time::Duration = std::time::Duration::from_mins(1);
 
 /// Answers every request with each bad response.

@@ -7,7 +7,7 @@ use std::task::Poll;
 use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject};
 
-/// More polls than a lookup of two pages needs.
+/// Maximum number of polls after which cancellation is tested. A two-page lookup needs fewer.
 const POLLS_MAX: usize = 500;
 
 /// Drops a lookup after one poll, after two, and so on, until one ends before it is dropped.
@@ -41,7 +41,7 @@ pub(super) async fn check(subject: &Subject<'_>) -> Option<Fault> {
     ))
 }
 
-/// Whether the lookup ended before it was dropped.
+/// Polls a lookup up to `polls` times, then drops it. Returns whether it had finished.
 async fn dropped_after(polls: usize, subject: &Subject<'_>, server: &FakeServer) -> bool {
     let mut lookup = pin!(subject.ask(&subject.text, server, LIMITS));
     let mut polled = 0;

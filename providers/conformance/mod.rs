@@ -81,7 +81,7 @@ struct Subject<'a> {
     provider: &'static dyn Provider,
     registry: Registry,
     sample: &'a Sample,
-    /// The query of the sample, or one that was made from the tables.
+    /// The query under test: the sample's, or else one generated from the provider's declared keys.
     text: String,
 }
 
@@ -100,8 +100,8 @@ impl Subject<'_> {
     }
 }
 
-/// Checks a provider, and returns every rule that it breaks. If the sample has no query, one is
-/// made from the tables of keys.
+/// Runs the conformance suite on a provider, and returns every rule that it breaks. If `sample` has
+/// no query, one is generated from the provider's declared keys.
 ///
 /// # Panics
 /// If called outside of a Tokio runtime with time.

@@ -1,4 +1,4 @@
-//! Temporary errors that a lookup must survive, and pages that it must reject.
+//! Checks that a provider retries temporary errors and rejects faulty pagination.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Bad, Fault, Subject};
 use crate::{Kind, Limits};
 
-/// A host to which no request may be sent.
+/// A foreign host planted in responses. The provider under test must never send a request to it.
 pub(super) const ELSEWHERE: &str = "elsewhere.example";
 
-/// Runs all checks that need a good answer.
+/// Runs the checks that need sample responses of a successful lookup.
 pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults: Vec<Fault> = good(subject).await.into_iter().collect();
     faults.extend(transient_errors(subject).await);
@@ -53,7 +53,7 @@ async fn transient_errors(subject: &Subject<'_>) -> Option<Fault> {
     }
 }
 
-/// Pages that must lead to an error, with no more requests than the page limit allows.
+/// Checks that faulty pagination, such as endless pages, fails the lookup within the page limit.
 async fn refused(subject: &Subject<'_>, part: Behavior, rule: &'static str) -> Option<Fault> {
     let server = FakeServer::new(subject.sample, part);
     let outcome = subject.ask(&subject.text, &server, LIMITS).await;
@@ -64,7 +64,7 @@ async fn refused(subject: &Subject<'_>, part: Behavior, rule: &'static str) -> O
     }
 }
 
-/// A page whose links all lead to another host.
+/// Rewrites every link in `page` to another host, and checks that the provider follows none.
 async fn elsewhere(subject: &Subject<'_>, page: &str) -> Option<Fault> {
     let rule = "a link to another host is not followed";
     let mut parts = page.split("://");
@@ -80,12 +80,12 @@ async fn elsewhere(subject: &Subject<'_>, page: &str) -> Option<Fault> {
     (!foreign_hosts.is_empty()).then(|| Fault::new(rule, foreign_hosts.join(", ")))
 }
 
-/// A good first page, followed by bad ones.
+/// Checks that a lookup does not report a complete result when its last page cannot be read.
 async fn last_page(subject: &Subject<'_>) -> Option<Fault> {
     let rule = "a page that cannot be read is a gap or an error";
     let mut sample = subject.sample.clone();
     let next = sample.next.clone().unwrap_or_default();
-    // Requests without a page in the sample are answered with 404.
+    // Remove the last page, which has no next-page link. The server then answers 404 for it.
     sample.pages.retain(|(_, body)| body.contains(&next));
     let server = FakeServer::new(&sample, Behavior::Good);
     match subject.ask(&subject.text, &server, LIMITS).await {

@@ -1,12 +1,12 @@
-//! What the suite needs to know about a provider beyond its tables: a query, and a good answer.
+//! A provider's test data for the conformance suite: a valid query and successful API responses.
 
 use std::collections::BTreeMap;
 
 use crate::keys::Need;
 use crate::{Key, Provider, QueryError, Registry};
 
-/// A valid query and the answer of the API. By default there is neither: then the suite makes a
-/// query from the tables, and plays only bad responses.
+/// A valid query and the API's responses to it. The default has neither: the suite then generates a
+/// query from the provider's declared keys, and tests only faulty responses.
 #[derive(Debug, Clone, Default)]
 pub struct Sample {
     pub(super) query: String,
@@ -34,16 +34,16 @@ impl Sample {
         self
     }
 
-    /// Like [`Sample::page`], for requests that come before the list, such as tokens and metadata.
-    /// They never get bad responses.
+    /// Like [`Sample::page`], for setup requests such as fetching a token or metadata. The suite
+    /// never injects faults into these.
     #[must_use]
     pub fn before(mut self, within: &str, body: &str) -> Self {
         self.before.push((within.to_owned(), body.to_owned()));
         self
     }
 
-    /// The text in a page that refers to the next one, such as `page=2` or `"next": 2`. More digits
-    /// may follow it.
+    /// Sets the text by which a response refers to the next page, such as `page=2` or `"next": 2`.
+    /// The suite appends digits to it to simulate endless pages.
     #[must_use]
     pub fn next(mut self, text: &str) -> Self {
         self.next = Some(text.to_owned());
@@ -68,7 +68,7 @@ impl Sample {
         !self.pages.is_empty()
     }
 
-    /// The query, or one that is made from the tables.
+    /// Returns the sample's query, or else generates one from the provider's declared keys.
     pub(super) fn query(
         &self,
         provider: &dyn Provider,
@@ -88,10 +88,11 @@ impl Sample {
 /// Candidate values for a generated query. Most keys accept at least one of them.
 const VALUES: [&str; 6] = ["a", "10.0.0.1", "http://api.example", "/run/x", "1", "a=b"];
 
-/// Maximum number of attempts to make a query.
+/// Maximum number of attempts to generate a query that the provider accepts.
 const TRIES_MAX: usize = 100;
 
-/// Makes a query: adds keys and changes values as the errors demand, until there is no error.
+/// Generates a valid query by trial and error: adds each key that the parser reports as missing,
+/// and replaces each value that it rejects.
 fn generate(provider: &dyn Provider, registry: &Registry) -> Result<String, String> {
     let all = || provider.keys().iter().copied().flatten();
     let required = all().filter(|key| key.need != Need::Optional);

@@ -1,6 +1,6 @@
-//! The sample of each provider in this crate: a query, and a good answer.
+//! Conformance test data for each provider in this crate: a query and successful API responses.
 //!
-//! For a provider without a line here, the suite makes a query from its tables.
+//! For a provider that is not listed here, the suite generates a query from its declared keys.
 
 use std::path::Path;
 
@@ -45,7 +45,7 @@ fn ecs() -> Sample {
         .next("\"nextToken\": \"token-1")
 }
 
-/// One page of interfaces, one of machines and one of power states. All except the token are lists.
+/// Azure's responses: a login token, then one page each of interfaces, machines and power states.
 fn azure() -> Sample {
     let next = r#""nextLink":"http://{addr}/more?page=2","value""#;
     let first = data("azure/tests/nics.json").replacen(r#""value""#, next, 1);

@@ -9,7 +9,7 @@ const MARK: &str = "hushhush";
 
 const RULE: &str = "a secret is never shown";
 
-/// Secret values with the mark. Some keys accept only certain forms.
+/// Test secrets that contain `MARK`. There are several because some keys require a certain format.
 fn values() -> [String; 3] {
     [
         MARK.to_owned(),
@@ -23,7 +23,7 @@ fn secret_keys<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = &'static Ke
     keys.filter(|key| key.secret)
 }
 
-/// Checks the strings about valid and invalid queries.
+/// Checks that no secret leaks when a query or its parse error is printed. Sends no requests.
 pub(super) fn offline(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for key in secret_keys(subject) {
@@ -50,7 +50,7 @@ pub(super) fn offline(subject: &Subject<'_>) -> Vec<Fault> {
     faults
 }
 
-/// Checks the errors if a vendor echoes the request in its response.
+/// Checks that no secret leaks into an error when the API echoes the request in its response.
 pub(super) async fn repeated(subject: &Subject<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
     for key in secret_keys(subject) {
@@ -68,7 +68,7 @@ pub(super) async fn repeated(subject: &Subject<'_>) -> Vec<Fault> {
     faults
 }
 
-/// The query with another value for a key.
+/// Returns the query under test with the key `name` set to `value`.
 fn with(subject: &Subject<'_>, name: &str, value: &str) -> String {
     let start = format!(" {name}=");
     let text = match subject.text.split_once(&start) {

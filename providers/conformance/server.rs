@@ -22,7 +22,7 @@ pub(super) const LIMITS: Limits = Limits {
     body_bytes: 1 << 20,
 };
 
-/// After this many requests there are no more responses, so that an endless lookup ends.
+/// The fake server stops responding after this many requests, to end a lookup that loops forever.
 const REQUESTS_MAX: usize = 1_000;
 
 /// How the server answers.
@@ -32,11 +32,12 @@ pub(super) enum Behavior {
     Good,
     /// Always answers with this bad response.
     Always(Bad),
-    /// Answers with these bad responses first, then with the pages.
+    /// Sends these faulty responses first, then the sample's successful ones.
     First(Vec<Bad>),
     /// Always answers with this body.
     Body(String),
-    /// Answers with the given body, with the request's number inserted after the given text.
+    /// Simulates endless pages. The fields are a response body and the next-page reference in it,
+    /// such as `page=2`. Each response appends the request's number to that reference.
     Numbered(String, String),
     /// Answers with status 403, and the whole request as the message.
     Repeat,
@@ -82,7 +83,7 @@ impl FakeServer {
             .with_clock(FakeClock::default())
     }
 
-    /// How many requests for the list have arrived.
+    /// The number of requests received, not counting setup requests for tokens or metadata.
     pub(super) fn asked(&self) -> usize {
         self.0.asked.load(Ordering::SeqCst)
     }

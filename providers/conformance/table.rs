@@ -1,4 +1,4 @@
-//! Checks of tables and queries, all without calls.
+//! Checks a provider's key declarations and query validation, without sending requests.
 
 use std::collections::BTreeSet;
 

@@ -36,7 +36,7 @@ pub(super) const KEYS: &[Key] = &[
 /// The states that a droplet can be in (API reference, Droplets, read 2026).
 const STATES: &[&str] = &["active", "archive", "new", "off"];
 
-/// The requirements for a droplet besides the tag.
+/// The region and status that a droplet must have to match. The API itself filters by tag.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Wanted<'a> {
     region: Option<&'a str>,

@@ -37,8 +37,8 @@ fn is_json_list(text: &str) -> bool {
     inside.is_some_and(|inside| inside.starts_with(['"', '{', '[', ']']))
 }
 
-/// An address with an optional port, or a name with a port, with or without double quotes. A name
-/// without a port is rejected, because a single word is more likely a part of a message.
+/// Parses one word of output, optionally in double quotes: `ip`, `ip:port` or `name:port`. A name
+/// without a port is rejected, because it is more likely a word of some message than a host.
 fn address(word: &str, call: &'static str) -> Result<Instance, String> {
     let inner = word
         .strip_prefix('"')

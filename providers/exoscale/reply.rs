@@ -33,7 +33,7 @@ struct Id {
     id: String,
 }
 
-/// A private network. Only a managed one has leases.
+/// A private network. It lists DHCP leases only if Exoscale manages its addresses.
 #[derive(Debug, Deserialize)]
 pub(super) struct Network {
     id: String,

@@ -146,7 +146,7 @@ pub(super) fn instance(
     instance.zone = Some(zone.to_owned());
     instance.tags = machine.labels;
     if !machine.tags.items.is_empty() {
-        // `tags.items` cannot collide with a label, because label names contain no dots.
+        // Report network tags as the label `tags.items`. No real label has a dot in its name.
         let tags = machine.tags.items.join(",");
         instance.tags.insert("tags.items".to_owned(), tags);
     }

@@ -114,8 +114,8 @@ impl Settings {
         })
     }
 
-    /// Returns the wanted tag if `tags` lacks it. The API's filter, `tags.items:`, may match a part
-    /// of a tag. Tags have no capital letters, so the comparison ignores case.
+    /// Returns the query's network tag if `tags` lacks it. This check is needed because the API's
+    /// `tags.items:` filter may match substrings. It ignores case, as GCE tags are all lowercase.
     pub(super) fn lacks_tag(&self, tags: &[String]) -> Option<&str> {
         let tag = self.tag.as_deref()?;
         let mut tags = tags.iter();

@@ -35,7 +35,8 @@ pub(super) struct List<'a> {
 #[serde(rename_all = "camelCase")]
 struct Page {
     kind: String,
-    /// Absent if the list is empty, so the response is validated by `kind` instead.
+    /// The entries by zone or region. The API omits this field from an empty list, so `kind` is
+    /// what identifies a valid response.
     #[serde(default)]
     items: BTreeMap<String, Scope>,
     next_page_token: Option<String>,
@@ -141,7 +142,7 @@ pub(super) async fn read(
     .await
 }
 
-/// Records each zone or region that the page reports as unreadable as missing from the result.
+/// Marks the result as incomplete for each zone or region that `page` reports as unreadable.
 fn record_gaps(
     page: &Page,
     settings: &Settings,

@@ -43,7 +43,8 @@ struct Zone {
 #[serde(rename_all = "camelCase")]
 struct Page {
     kind: String,
-    /// Absent if the zone is empty, so the response is validated by `kind` instead.
+    /// The zone's instances. The API omits this field if there are none, so `kind` is what
+    /// identifies a valid response.
     #[serde(default)]
     items: Vec<Machine>,
     next_page_token: Option<String>,

@@ -11,7 +11,7 @@ use super::{Broken, Mistake, Picture, parse};
 enum Wanted {
     /// These pairs.
     Read(&'static [(&'static str, &'static str)]),
-    /// This mistake, about this key, with the caret in this column.
+    /// Parsing must fail. Holds the kind of error, the key it names, and the column it points at.
     Refused(Code, &'static str, usize),
 }
 use Wanted::{Read, Refused};

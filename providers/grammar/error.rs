@@ -1,4 +1,4 @@
-//! Errors of the grammar, with their position.
+//! Syntax errors in a `key=value ...` config string, with their position.
 //!
 //! This module does no I/O. The kinds are those of go-discover, whose errors have no position.
 //! Names from the text are shortened and cleaned, so that an error fits on one log line.
@@ -33,9 +33,9 @@ impl fmt::Display for Broken {
     }
 }
 
-/// A violation of the grammar.
+/// The kind of syntax error in a `key=value ...` config string.
 ///
-/// `after` is the key of the pair before it, or empty at the start.
+/// A variant's `after` field is the key of the preceding pair, or empty if there is none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mistake {
@@ -129,8 +129,8 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// Displays an untrusted string: truncated, and without characters that break the line or change
-/// its direction.
+/// Displays an untrusted string safely: truncated, and without line breaks or Unicode bidirectional
+/// controls.
 pub(crate) struct Shown<'a> {
     text: &'a str,
     chars_max: usize,
@@ -170,7 +170,7 @@ pub struct GrammarError {
 }
 
 impl GrammarError {
-    /// An error at a byte of the text.
+    /// Creates an error located at byte offset `at` of `text`.
     pub(super) fn new(text: &str, at: usize, mistake: Mistake) -> Self {
         let before = text.char_indices().take_while(|(byte, _)| *byte < at);
         Self {
@@ -190,7 +190,7 @@ impl GrammarError {
         self.at
     }
 
-    /// The same position in characters, counted from 1.
+    /// The error's position in the config string, in characters, counted from 1.
     pub const fn character(&self) -> usize {
         self.character
     }

@@ -32,7 +32,7 @@ pub const KEYS_MAX: usize = 64;
 /// Unique keys with their values, in the order written.
 pub type Pairs = Vec<(String, String)>;
 
-/// A pair and its position in the text, including quotes.
+/// A `key=value` pair and its position in the config string, including any quotes.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Pair {
     pub(crate) key: String,
@@ -41,7 +41,7 @@ pub(crate) struct Pair {
     pub(crate) value_at: Range<usize>,
 }
 
-/// The result of reading a string: the pairs before the first mistake, and the mistake.
+/// The result of parsing a config string: the first syntax error, if any, and the pairs before it.
 pub(crate) struct Reading {
     pub(crate) pairs: Vec<Pair>,
     pub(crate) error: Option<GrammarError>,
@@ -63,7 +63,7 @@ pub(crate) fn parse(text: &str) -> Result<Pairs, GrammarError> {
     }
 }
 
-/// Like [`parse`], with positions, and with the pairs before a mistake.
+/// Like [`parse`], but also returns each pair's position, and keeps the pairs before an error.
 pub(crate) fn read(text: &str) -> Reading {
     let mut pairs = Vec::new();
     let outcome = if text.len() > TEXT_BYTES_MAX {
@@ -144,11 +144,11 @@ struct Token {
 enum TokenKind {
     Text(String),
     Equals,
-    /// An invalid quoted string, and the byte where it breaks.
+    /// An invalid quoted string: what is wrong, and the byte offset of the error.
     Broken(Broken, usize),
 }
 
-/// Splits a string into tokens, without the white space around it.
+/// Splits a config string into tokens, ignoring leading and trailing white space.
 struct Lexer<'a> {
     text: &'a str,
     at: usize,

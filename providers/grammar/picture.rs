@@ -1,4 +1,4 @@
-//! Shows a string on one line, with a caret under one of its characters.
+//! Renders a config string for an error message, with a caret (`^`) under the error's position.
 //!
 //! This module does no I/O. Secrets are masked, and the caret stays in the right column. Characters
 //! that break the line or change its direction are replaced, and a long string is cut around the
@@ -19,7 +19,8 @@ const COLUMNS_MAX: (usize, usize) = (100, 60);
 /// Marks a place where the text was cut.
 const CUT: char = '…';
 
-/// A line and the column of its caret. `Display` writes two lines, the second with the caret.
+/// A config string with an error position. `Display` writes the string, then a line with a `^`
+/// under that position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Picture {
     line: String,
@@ -34,7 +35,7 @@ impl Picture {
         let mut caret = None;
         for (byte, c) in text.char_indices() {
             let mask = masked.iter().find(|range| range.contains(&byte));
-            // If the position is inside a mask, the caret stands under its beginning.
+            // If `at` is inside a redacted secret, put the caret under the start of its `****`.
             if caret.is_none() && mask.map_or(byte + 1, |range| range.end) > at {
                 caret = Some(cells.len());
             }
@@ -67,7 +68,7 @@ impl Picture {
         Self { line, column }
     }
 
-    /// The text on one line, with masks, perhaps shortened.
+    /// The config string on one line, with secrets replaced by `****`, and truncated if long.
     pub fn line(&self) -> &str {
         &self.line
     }
@@ -100,7 +101,7 @@ fn width(c: char) -> usize {
     c.width().unwrap_or(1)
 }
 
-/// Whether a character can be shown as it is: it neither breaks the line nor changes its direction.
+/// Whether a character is safe to print unchanged, unlike a line break or a bidirectional control.
 pub fn is_plain(c: char) -> bool {
     visible(c) == c
 }

@@ -7,12 +7,12 @@ use std::fmt;
 
 use super::Broken;
 
-/// Why a string is invalid, and the byte of its content where it breaks; `None` for the opening
-/// quote.
+/// Why a quoted string is invalid, and the error's byte offset within the quotes. The offset is
+/// `None` if the error is the unclosed opening quote.
 type Fault = (Broken, Option<usize>);
 
-/// Reads a quoted string from after its opening quote. Returns the text, and how many bytes it took
-/// before decoding.
+/// Parses a quoted string. `inside` starts just after the opening quote. Returns the unescaped text
+/// and the byte offset of the closing quote.
 pub(super) fn read(inside: &str) -> Result<(String, usize), Fault> {
     let mut chars = inside.char_indices();
     while let Some((at, c)) = chars.next() {
@@ -29,7 +29,7 @@ pub(super) fn read(inside: &str) -> Result<(String, usize), Fault> {
     Err((Broken::Unbalanced, None))
 }
 
-/// Writes a string without quotes if it can be read back, otherwise with quotes.
+/// Writes `text`, quoting it only if it would not parse back unchanged otherwise.
 pub(super) fn write(f: &mut impl fmt::Write, text: &str) -> fmt::Result {
     let needs_quotes = |c: char| c.is_whitespace() || c.is_control() || "\"\\=".contains(c);
     if !text.is_empty() && !text.chars().any(needs_quotes) {
@@ -55,8 +55,8 @@ pub(super) fn write(f: &mut impl fmt::Write, text: &str) -> fmt::Result {
 /// The byte of the content at which it is invalid.
 fn decode(content: &str) -> Result<String, usize> {
     let mut bytes = Vec::with_capacity(content.len());
-    // For each decoded byte, its position in the content, because escape sequences can produce
-    // bytes that are not UTF-8.
+    // Map each decoded byte to its offset in `content`, so that an error can point at an escape
+    // sequence that produces invalid UTF-8.
     let mut origins = Vec::with_capacity(content.len());
     let mut rest = content.chars();
     while let Some((at, c)) = step(&mut rest, content.len()) {
@@ -73,7 +73,7 @@ fn decode(content: &str) -> Result<String, usize> {
     })
 }
 
-/// The next character, and its position in a content of this length.
+/// Returns the next character and its byte offset. `len` is the length of the whole string.
 fn step(rest: &mut std::str::Chars<'_>, len: usize) -> Option<(usize, char)> {
     let at = len - rest.as_str().len();
     rest.next().map(|c| (at, c))
@@ -100,8 +100,8 @@ fn escape(rest: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Option<()> {
     Some(())
 }
 
-/// Reads exactly `count` more digits; `start` is the value of those before. Eight hexadecimal
-/// digits fit.
+/// Reads exactly `count` digits of a numeric escape sequence. `start` is the value of any digits
+/// already read. The longest escape has eight hexadecimal digits, which fit in a `u32`.
 fn number(rest: &mut std::str::Chars<'_>, count: u8, radix: u32, start: u32) -> Option<u32> {
     (0..count).try_fold(start, |value, _| {
         let digit = rest.next()?.to_digit(radix)?;

@@ -57,7 +57,8 @@ pub(super) fn is_robot(query: &Query) -> bool {
     query.value("role") == Some("robot")
 }
 
-/// Rejects keys that belong to the other `role`, because they would have no effect.
+/// Rejects keys that would have no effect with the query's `role`, which selects cloud or dedicated
+/// servers.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let of_cloud = [
         "api_token",

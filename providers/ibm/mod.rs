@@ -171,7 +171,7 @@ async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     Err(group::absent(rest, &id, "instance group"))
 }
 
-/// The resource names of the instances with a tag. The search ends with an empty page.
+/// Lists the cloud resource names (CRNs) of the instances with `tag`, reading until an empty page.
 async fn tagged(rest: &Rest<'_>, tag: &str) -> Result<Vec<String>, ResolveError> {
     let query = format!("family:is AND type:instance AND tags:{}", json!(tag));
     let mut body = json!({"fields": ["tags"], "query": query});

@@ -90,8 +90,8 @@ impl Item {
 }
 
 impl Machine {
-    /// Converts to an [`Instance`], marked as excluded if it is not among the tagged ones or not
-    /// running.
+    /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the query's
+    /// tag. `tagged` lists the resource names (CRNs) with that tag; `None` skips the tag check.
     pub(super) fn instance(self, tagged: Option<&[String]>) -> Instance {
         let dropped = if tagged.is_some_and(|all| !all.contains(&self.crn)) {
             Some("lacks the tag".to_owned())

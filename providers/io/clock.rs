@@ -13,7 +13,7 @@ pub trait Clock: fmt::Debug + Send + Sync {
     /// The wall clock, for signatures, dates in headers and the age of files.
     fn now(&self) -> SystemTime;
 
-    /// The time since some fixed moment. It never goes back.
+    /// Monotonic time since an arbitrary starting point.
     fn elapsed(&self) -> Duration;
 
     /// Waits.
@@ -77,7 +77,7 @@ impl Clock for FakeClock {
         Box::pin(tokio::task::yield_now())
     }
 
-    /// Always returns 1, which gives the longest delay.
+    /// Always returns 1, so that jittered delays take their maximum value.
     fn chance(&self) -> f64 {
         1.0
     }

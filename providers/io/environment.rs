@@ -7,9 +7,11 @@ use std::fmt;
 /// The source of environment variables.
 #[derive(Clone)]
 pub enum Environment {
-    /// The process. SDKs may also find profiles, metadata services and proxies.
+    /// The real process environment. Cloud SDKs may also use profiles, metadata services and
+    /// proxies.
     Process,
-    /// Only these variables. SDKs look for no profile, metadata service or proxy.
+    /// An isolated environment with only these variables. Cloud SDKs use no profile, metadata
+    /// service or proxy.
     Fixed(BTreeMap<String, String>),
 }
 

@@ -67,7 +67,7 @@ pub enum ExecError {
         /// The limit.
         bytes_max: usize,
     },
-    /// Every user may write to the program or replace it.
+    /// The program was not run, because any user could modify or replace it.
     #[error("every user may write to {path}; remove that permission with `chmod o-w`")]
     Unsafe {
         /// The program, or its directory.
@@ -104,10 +104,10 @@ struct Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // Without an id the process has been reaped, and its pid may have been reused.
+        // Do not signal a reaped child, for which `id()` is `None`: its pid may have been reused.
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         if let Some(pid) = id.and_then(Pid::from_raw) {
-            // If the whole group has ended already, there is nothing to do.
+            // Ignore the error: the whole process group may have exited already.
             let _gone = kill_process_group(pid, Signal::KILL);
         }
     }
@@ -119,7 +119,7 @@ async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     const WRITABLE: u32 = 0o002;
     /// Mode bit of a directory: only the owner of a file may replace it.
     const STICKY: u32 = 0o1000;
-    // If the program does not exist, starting it reports the error.
+    // Let a missing file pass this check, as mode 0. Starting the program reports that error.
     let mode = async |path: &Path| tokio::fs::metadata(path).await.map_or(0, |at| at.mode());
     let refused = |path: &Path| {
         let path = path.display().to_string();
@@ -187,8 +187,8 @@ enum Stop {
     Failed(io::Error),
 }
 
-/// Reads to the end. One byte beyond the limit stops everything at once: a program that can no
-/// longer write to one stream may keep the other open for ever.
+/// Reads a child's stdout or stderr to the end. Fails as soon as it exceeds `bytes_max`, instead of
+/// truncating: a child that can no longer write to one stream may keep the other open forever.
 async fn bounded(from: Option<impl AsyncRead + Unpin>, bytes_max: usize) -> Result<Vec<u8>, Stop> {
     let mut bytes = Vec::new();
     let Some(from) = from else { return Ok(bytes) };

@@ -26,7 +26,7 @@ pub struct File {
     pub modified: SystemTime,
 }
 
-/// A path on one line of an error. Names in a directory may contain any characters.
+/// Formats a path for a one-line error message. File names may contain line breaks and the like.
 fn shown(path: &Path) -> String {
     Shown::new(&path.to_string_lossy(), PATH_CHARS_MAX).to_string()
 }
@@ -85,7 +85,8 @@ impl Files for SystemFiles {
         Box::pin(async move {
             let failed = |source| failed(path, source);
             let about = tokio::fs::metadata(path).await.map_err(failed)?;
-            // Opening a pipe waits for its other end, and no timeout can interrupt that.
+            // Check the file type first: opening a pipe blocks until it has a writer, and no
+            // timeout can interrupt that.
             if about.is_dir() || about.file_type().is_fifo() || about.file_type().is_socket() {
                 return Err(failed(io::Error::other("it is no regular file")));
             }
@@ -135,7 +136,7 @@ fn within(path: &Path, bytes: Vec<u8>, bytes_max: usize) -> Result<Vec<u8>, File
     Ok(bytes)
 }
 
-/// Fixed files, all written in the first second of 1970. No other file exists.
+/// An in-memory file system for tests. Every file's modification time is the Unix epoch.
 #[derive(Debug, Clone, Default)]
 pub struct FakeFiles {
     files: BTreeMap<PathBuf, Vec<u8>>,

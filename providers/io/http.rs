@@ -109,7 +109,7 @@ impl Reply {
 }
 
 impl fmt::Debug for Reply {
-    /// Shows no text, because a response may contain a token.
+    /// Shows only the status and body size, because a response may contain a token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Reply({}, {} bytes)", self.status, self.body.len())
     }

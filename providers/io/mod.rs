@@ -34,7 +34,8 @@ use crate::Notes;
 /// A boxed future, because methods of trait objects cannot return unnamed types.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Everything that a lookup can access. Clones share it.
+/// A lookup's access to the network, files, environment, programs and clock. Clones share the same
+/// implementations.
 #[derive(Debug, Clone)]
 pub struct Io {
     environment: Environment,
@@ -57,7 +58,8 @@ impl Io {
             .with_multicast(SystemMulticast::default())
     }
 
-    /// This environment and resolver, and the real clock. Everything else is disabled.
+    /// Creates an `Io` with the given environment and resolver, and the real clock. Other I/O, such
+    /// as HTTP and files, fails until a `with_*` method enables it.
     pub fn new(environment: Environment, dns: impl Dns + 'static) -> Self {
         Self {
             environment,
@@ -106,23 +108,25 @@ impl Io {
         self
     }
 
-    /// Collects the choices that providers make, such as a default region. By default they are
-    /// discarded.
+    /// Makes providers log their decisions, such as which default region they used, to `notes`.
+    /// Without this, the entries are discarded.
     #[must_use]
     pub fn with_notes(mut self, notes: &Notes) -> Self {
         self.notes = Some(notes.clone());
         self
     }
 
-    /// Records a region or project that the provider chose itself, such as `region eu-west-1 (from
-    /// the instance)`.
+    /// Logs the default region or project that a provider searched, so that an empty result can
+    /// tell the user where it looked. Example: `region eu-west-1 (from the instance)`. The entry
+    /// goes to the `Notes` passed to `with_notes`, if any.
     pub fn searched(&self, place: &str) {
         if let Some(notes) = &self.notes {
             notes.add_place(place);
         }
     }
 
-    /// Notes a decision of the provider. Never pass a secret.
+    /// Logs a provider's decision for diagnostic output, such as `recognised AWS by sys_vendor`.
+    /// The entry goes to the `Notes` passed to `with_notes`, if any. Never pass a secret.
     pub fn step(&self, step: &str) {
         if let Some(notes) = &self.notes {
             notes.add_step(step);

@@ -19,7 +19,7 @@ use super::BoxFuture;
 /// Maximum message size (RFC 6762, section 17).
 const MESSAGE_BYTES_MAX: usize = 9_000;
 
-/// Maximum number of messages that one query accepts. A busy office has a few hundred machines.
+/// Maximum number of responses collected per mDNS query. A busy office has a few hundred machines.
 const MESSAGES_MAX: usize = 1_000;
 
 /// The multicast addresses and port of multicast DNS.
@@ -36,8 +36,8 @@ type Replies = Result<Vec<Vec<u8>>, Arc<io::Error>>;
 
 /// Sends multicast queries.
 pub trait Multicast: fmt::Debug + Send + Sync {
-    /// Sends a message, and returns all responses within a time. Dropping the future closes the
-    /// sockets.
+    /// Multicasts `message`, and returns all responses that arrive within `time`. Dropping the
+    /// future closes the sockets.
     ///
     /// # Errors
     /// If the message could not be sent to any address.
@@ -59,7 +59,8 @@ impl Default for SystemMulticast {
 }
 
 impl SystemMulticast {
-    /// Sends to other addresses, such as a responder on loopback.
+    /// Creates a sender that uses `groups` instead of the standard mDNS addresses, for example to
+    /// reach a responder on loopback.
     pub fn to(groups: Vec<SocketAddr>) -> Self {
         Self { groups }
     }
@@ -90,7 +91,7 @@ impl Multicast for SystemMulticast {
     }
 }
 
-/// Sends to one address, from its own socket.
+/// Sends `message` to `group` from a new socket, and collects responses until the deadline.
 async fn one(group: SocketAddr, message: &[u8], until: Instant) -> io::Result<Vec<Vec<u8>>> {
     let any: IpAddr = if group.is_ipv4() {
         Ipv4Addr::UNSPECIFIED.into()

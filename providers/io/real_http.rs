@@ -17,10 +17,11 @@ use super::BoxFuture;
 use super::http::{Http, HttpError, Reply, Request, Route};
 use super::tls::{self, Mode};
 
-/// Maximum number of routes whose connections are kept. An agent has a handful of sources.
+/// Maximum number of cached HTTP clients, one per combination of proxy and TLS settings. An agent
+/// runs only a handful of different provider queries.
 const CLIENTS_MAX: usize = 16;
 
-/// How long connections are kept. After that, the system's root certificates are read again. This
+/// How long an HTTP client is cached. Its replacement rereads the system's root certificates. This
 /// is short enough to pick up a new CA soon, and long enough for all pages of a lookup.
 const CLIENT_LIFETIME: Duration = Duration::from_mins(5);
 
@@ -87,7 +88,7 @@ impl RealHttp {
     }
 
     fn client(&self, route: &Route, mode: &Mode) -> Result<Client, HttpError> {
-        // If another thread panicked, the list is still complete.
+        // Ignore lock poisoning: a panic cannot leave the client cache inconsistent.
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         clients.retain(|cached| cached.since.elapsed() < CLIENT_LIFETIME);
         if let Some(cached) = clients
@@ -110,7 +111,7 @@ impl RealHttp {
     }
 }
 
-/// The real host, and the name to send in its place in the TLS handshake (SNI).
+/// If the TLS server name (SNI) is overridden, returns the real host and the name to send instead.
 ///
 /// reqwest always sends the host of the URL, so the name goes into the URL and is resolved to the
 /// real host. That is impossible with a proxy, which would resolve the name itself.
@@ -144,7 +145,8 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
     let mut config = tls::config(route, mode)?;
     let mut builder = Client::builder();
     if let Some((host, _)) = sni_override(route, mode) {
-        // HTTP/2 would send the host of the URL instead of the `Host` header.
+        // Disable HTTP/2. It would ignore the `Host` header and send the URL's host, which has been
+        // replaced by the TLS server name.
         config.alpn_protocols.retain(|protocol| protocol != b"h2");
         builder = builder.dns_resolver(host);
     }

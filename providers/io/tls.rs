@@ -80,8 +80,8 @@ pub(super) fn config(route: &Route, mode: &Mode) -> Result<ClientConfig, HttpErr
     Ok(config)
 }
 
-/// The root certificates of a PEM file, or else those of the system. If the system has none, this
-/// is an error only when TLS is used: a minimal container may have none and use only `http` URLs.
+/// Loads the root certificates from `pem`, or else from the system. An empty system store is
+/// accepted until TLS is used, because a minimal container may need only `http` URLs.
 fn roots(pem: Option<&[u8]>) -> Result<RootCertStore, HttpError> {
     let mut roots = RootCertStore::empty();
     match pem {

@@ -80,8 +80,8 @@ pub(super) enum AddressSource {
 pub(super) struct Wanted {
     pub(super) place: AddressSource,
     pub(super) include_not_ready: bool,
-    /// Whether all addresses of a pod are reported, and not only its first one, because `addr` or
-    /// `network` chooses among them.
+    /// Whether all of a pod's addresses are candidates, because the query has `addr` to choose
+    /// among them. Otherwise only the first is used, unless `network` selects another.
     pub(super) all_families: bool,
     pub(super) port_name: Option<String>,
     /// Whether the query has a `port`, so that the pod's ports are ignored.
@@ -117,7 +117,7 @@ pub(super) fn wants_own_namespace(query: &Query) -> bool {
     query.value("namespace") == Some("own")
 }
 
-/// The parts of the names of a `StatefulSet`'s pods.
+/// The settings from which a `StatefulSet`'s pod names (`web-0`, `web-1`, ...) are generated.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ordinals<'a> {
     pub(super) stateful_set: &'a str,
@@ -139,7 +139,7 @@ impl<'a> Ordinals<'a> {
     }
 }
 
-/// Refuses missing keys, and keys that have no effect together with the others.
+/// Rejects a query that lacks a required key, or has a key that its other settings make useless.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let source = query.value("source").unwrap_or("pods");
     let (needed, useless) = rules(source);
@@ -175,7 +175,8 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
 /// Names of keys.
 type Names = &'static [&'static str];
 
-/// The keys that a source needs, and those that have no effect with it.
+/// For a value of `source=`, such as `endpointslice`, returns the keys that the query must have and
+/// the keys that would have no effect.
 const fn rules(source: &str) -> (Names, &'static [Names]) {
     /// The keys that describe the pods of a `StatefulSet`.
     const ORDINALS: Names = &["replicas", "start", "stateful_set"];

@@ -114,8 +114,8 @@ pub(super) struct Variable {
     pub(super) value: String,
 }
 
-/// Converts every number to its text: a token may look like a number, and numbers occur only in
-/// extensions.
+/// Converts every YAML number to a string, so that an all-digit token still parses. A kubeconfig
+/// has numeric fields only in its `extensions`.
 fn numbers_to_strings(value: Value) -> Value {
     match value {
         Value::Number(number) => Value::String(number.to_string()),
@@ -131,8 +131,8 @@ fn numbers_to_strings(value: Value) -> Value {
     }
 }
 
-/// Parses a file. `folder` is the directory to which its relative paths refer. The error continues
-/// a sentence about the file, such as `has no context`.
+/// Parses a kubeconfig, resolving its relative paths against `directory`. The error is a sentence
+/// fragment about the file, such as `is not a valid kubeconfig`.
 pub(super) fn read(bytes: &[u8], directory: &Path) -> Result<File, String> {
     let text = decode_text(bytes).map_err(|error| error.to_string())?;
     // serde's error is dropped, because it may quote a secret.
@@ -169,8 +169,8 @@ impl File {
             resolve_paths(&mut user.token_file);
             resolve_paths(&mut user.client_certificate);
             resolve_paths(&mut user.client_key);
-            // A program's name with a slash is relative to this directory. Other names are searched
-            // in `PATH`.
+            // Resolve a credential plugin's command against the kubeconfig's directory only if it
+            // contains a slash. A bare name is looked up in `PATH`.
             let plugin = user.exec.as_mut();
             if let Some(plugin) = plugin.filter(|plugin| plugin.command.contains('/')) {
                 plugin.command = directory.join(&plugin.command).display().to_string();

@@ -56,7 +56,7 @@ impl List {
         Err(error.with("reply", "the list expired twice while it was read"))
     }
 
-    /// Reads all pages once. Returns whether it reached the end before the list expired.
+    /// Reads all pages once. Returns `false` if the `continue` token expired before the last page.
     async fn pass<T: DeserializeOwned + Send>(
         &self,
         rest: &Rest<'_>,

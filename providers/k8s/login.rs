@@ -35,7 +35,7 @@ pub(super) struct Login {
     pub(super) token: Option<Secret>,
     password: Option<(String, Secret)>,
     namespace: Option<String>,
-    /// Replaces the lookup's [`Io`] if the kubeconfig has `tls-server-name`.
+    /// An [`Io`] that applies the kubeconfig's `tls-server-name`. If set, it replaces the lookup's.
     io: Option<Io>,
 }
 
@@ -49,7 +49,7 @@ impl Http for WithServerName {
     }
 }
 
-/// Opens the API. Also returns the namespace for `namespace=own`.
+/// Creates a Kubernetes API client. Also returns the namespace that `namespace=own` stands for.
 pub(super) async fn open<'a>(
     mut lookup: Lookup<'a>,
     login: &'a mut Login,
@@ -59,7 +59,8 @@ pub(super) async fn open<'a>(
         (login.token, login.identity, login.password) = (Some(token), None, None);
     }
     let mut rest = Rest::open(lookup, &login.server).await?.with_judge(judge);
-    // Certificates in the query override those of the kubeconfig, and are set already.
+    // Use the kubeconfig's certificates only if the query names none. `Rest::open` has already
+    // applied those of the query.
     if let Some(pem) = login.roots_pem.take_if(|_| !is_given(lookup, "ca_file")) {
         rest = rest.trusting(pem);
     }
@@ -76,8 +77,8 @@ pub(super) async fn open<'a>(
     Ok((rest, namespace))
 }
 
-/// The kind of error in a response. An invalid selector is refused with the reason `BadRequest`;
-/// other responses with that status do not come from the API.
+/// Classifies a response. Status 400 means an invalid selector only if the body has the reason
+/// `BadRequest`. Any other 400 does not come from the Kubernetes API.
 fn judge(reply: &Reply) -> Option<Kind> {
     let is_bad = || {
         let body: Value = serde_json::from_slice(&reply.body).ok()?;
@@ -89,7 +90,8 @@ fn judge(reply: &Reply) -> Option<Kind> {
     }
 }
 
-/// Finds the address and the credentials, in the order given at the top of this file.
+/// Finds the API server's address and the credentials, from a kubeconfig or else the pod's service
+/// account. The module documentation gives the full order.
 pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
     let environment = lookup.io.environment();
     if let Some(path) = lookup.query.value("kubeconfig") {
@@ -105,7 +107,7 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
         let found = lookup.io.files().read(&path, 0).await;
         let is_absent = match found {
             Err(FileError::Absent { .. }) => true,
-            // In a pod, `HOME` often belongs to another user and cannot be read.
+            // In a pod, treat an unreadable file as absent: `HOME` often belongs to another user.
             Err(FileError::Failed { .. }) => environment.value("KUBERNETES_SERVICE_HOST").is_some(),
             _ => false,
         };
@@ -157,7 +159,7 @@ async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
     })
 }
 
-/// Merges several files, like kubectl. Some of them may be missing.
+/// Reads the login from several kubeconfig files, merged as kubectl does. Some may be missing.
 async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, ResolveError> {
     let wrong_in = |path: &dyn Display, why: &str| {
         let error = failed("read the kubeconfig");
@@ -211,7 +213,8 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
     Ok(login)
 }
 
-/// Refuses settings of the cluster that a key of the query has to replace.
+/// Rejects the unsupported kubeconfig settings `insecure-skip-tls-verify` and `proxy-url`, unless
+/// the query overrides them with `ca_file` and `proxy` respectively.
 fn check_cluster(lookup: Lookup<'_>, cluster: &Cluster) -> Result<(), &'static str> {
     let skips_verify = cluster.insecure_skip_tls_verify && !is_given(lookup, "ca_file");
     if skips_verify && cluster.server.starts_with("https") {

@@ -127,7 +127,7 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
     list.read(&rest, &mut seen.instances, add).await
 }
 
-/// The path of a list in the chosen namespace.
+/// The API path that lists resources of `kind`, such as `pods`, in the query's namespace.
 fn path(group: &str, query: &Query, own: &str, kind: &str) -> String {
     match query.value("namespace").unwrap_or("default") {
         "*" => format!("{group}/{kind}"),
@@ -136,8 +136,8 @@ fn path(group: &str, query: &Query, own: &str, kind: &str) -> String {
     }
 }
 
-/// A DNS name from the cluster, if it is valid. It gets a final dot to disable the pod's search
-/// list, which also contains the domains of its node.
+/// Converts an in-cluster DNS name to an address; `None` if it is invalid. Appends a dot to bypass
+/// the pod's DNS search list, which also contains the domains of its node.
 fn name(text: &str) -> Option<Address> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     place::is_name(bare).then(|| Address::name(&format!("{bare}.")))

@@ -14,7 +14,7 @@ use crate::{
 
 const OPERATION: &str = "look up the service";
 
-/// Adds the names of a `StatefulSet`'s pods. The agent that joins them resolves them.
+/// Adds the DNS names of a `StatefulSet`'s pods to `seen`. The agent resolves them when it joins.
 pub(super) async fn ordinals(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let namespace = namespace(lookup).await?;
     let domain = keys::domain(lookup.query);
@@ -65,8 +65,8 @@ pub(super) async fn service(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), R
     Ok(())
 }
 
-/// The IPv4 addresses of a name, or else its IPv6 addresses, so that a pod with both is one
-/// contact. If `addr` chooses among them, both are returned.
+/// Resolves `name` to its IPv4 addresses, or else its IPv6 ones, so that a dual-stack pod is listed
+/// only once. If the query has `addr`, returns both families for that option to choose from.
 async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, ResolveError> {
     let is_chosen = lookup.query.value("addr").is_some();
     let mut found = Vec::new();
@@ -87,7 +87,7 @@ async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, Resolv
         }
     }
     match last {
-        // A name that does not exist may be created later, so this is not an empty answer.
+        // Report a missing name as an error, not as an empty result: it may be created later.
         Some(error) if found.is_empty() => Err(failed(name, error)),
         _ => Ok(found),
     }

@@ -16,7 +16,7 @@ use super::kubeconfig::{Cluster, Plugin};
 use super::login::{Login, failed};
 use crate::{Command, Identity, Lookup, ResolveError, Secret};
 
-/// The program's share of the lookup's time limit.
+/// Timeout for the credential plugin. The lookup's timeout applies instead if it is shorter.
 const DEADLINE: Duration = Duration::from_secs(15);
 
 /// Maximum size of the program's output. A token and a certificate have 10 KiB.
@@ -100,8 +100,8 @@ pub(super) async fn run(
 /// The name of the cluster extension whose content is passed to the credential plugin.
 const CONFIG: &str = "client.authentication.k8s.io/exec";
 
-/// The information that the program needs to call the API itself. The content of a file with root
-/// certificates is included.
+/// Describes the cluster to a credential plugin that calls the Kubernetes API itself. Root
+/// certificates are passed inline, not as a file path.
 fn about_cluster(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
     let mut extensions = cluster.extensions.iter().flatten();
     let config = extensions.find(|one| one.name == CONFIG);

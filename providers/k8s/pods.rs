@@ -196,8 +196,8 @@ impl Spec {
         super::name(&format!("{hostname}.{subdomain}.{namespace}.svc.{domain}"))
     }
 
-    /// The port from the annotation, or else from the query. The error says why the pod is left
-    /// out.
+    /// The port to join: from the pod's `auto-join-port` annotation, or else from the query. An
+    /// error is the reason to exclude the pod.
     fn port(&self, annotation: Option<&str>, wanted: &Wanted) -> Result<Option<u16>, String> {
         if wanted.has_port {
             return Ok(None);

@@ -16,10 +16,10 @@ use crate::{Address, AddressKind, Instance};
 
 pub(super) const OPERATION: &str = "list endpoint slices";
 
-/// The label of a slice with the name of its Service.
+/// The label that names the Service to which an `EndpointSlice` belongs.
 pub(super) const SERVICE: &str = "kubernetes.io/service-name";
 
-/// The fields of a slice that are read.
+/// The fields of an `EndpointSlice` that this provider reads.
 #[derive(Debug, Deserialize)]
 pub(super) struct Slice {
     metadata: Metadata,
@@ -62,7 +62,8 @@ struct Port {
     port: Option<u16>,
 }
 
-/// The position of each endpoint in the list of instances.
+/// Maps each endpoint's id to its index among the instances found so far, so that a pod in several
+/// `EndpointSlices` yields one instance.
 #[derive(Debug, Default)]
 pub(super) struct Merged {
     places: HashMap<String, usize>,
@@ -82,7 +83,7 @@ impl Merged {
         for endpoint in slice.endpoints.iter().flatten() {
             let found = endpoint.instance(namespace, service, &port, wanted);
             let id = found.id.clone().unwrap_or_default();
-            // If the list was read again, some positions are no longer valid.
+            // Verify the id at the stored index, which may be stale if the listing was restarted.
             let place = self.places.get(&id).copied();
             let known = place.and_then(|place| seen.get_mut(place));
             if let Some(known) = known.filter(|known| known.id == found.id) {
@@ -106,7 +107,7 @@ fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
     known.dropped = known.dropped.take().filter(|_| found.dropped.is_some());
     known.port = known.port.or(found.port);
     known.zone = known.zone.take().or(found.zone);
-    // One address of a pod is enough: IPv4 if there is one, so that it is always the same.
+    // Keep one address per pod. Prefer IPv4, so that every lookup picks the same one.
     let is_v4 = |one: &Address| one.kind == Some(AddressKind::PrivateV4);
     let has_v4 = known.addresses.iter().any(is_v4);
     for address in &mut known.addresses {
@@ -116,7 +117,8 @@ fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
 }
 
 impl Slice {
-    /// The port with this name. The error says why the slice's endpoints are left out.
+    /// Finds the port that the query's `port_name` names. An error is the reason to exclude this
+    /// slice's endpoints.
     fn port(&self, wanted: &Wanted) -> Result<Option<u16>, String> {
         let Some(name) = wanted.port_name.as_ref().filter(|_| !wanted.has_port) else {
             return Ok(None);

@@ -45,8 +45,8 @@ const STATES: &[&str] = &[
     "shutting_down",
 ];
 
-/// The preferred kinds of addresses. If `address_type` is one of the common kinds, the shared code
-/// handles it.
+/// The kind of address to use by default. Provider-independent code overrides it if `address_type`
+/// is a standard value such as `public_v4`.
 pub(super) const ORDER: &[AddressKind] = &[AddressKind::PrivateV4];
 
 /// Whether the query wants only addresses in a VPC.
@@ -54,8 +54,8 @@ pub(super) fn wants_vpc(query: &Query) -> bool {
     query.value("address_type") == Some("vpc_v4")
 }
 
-/// Whether the query would use a private IPv4 address of a Linode that has none: it accepts that
-/// kind, and the Linode has no address of a kind that it prefers.
+/// Whether this Linode lacks a private IPv4 address that the query would select. Returns `false` if
+/// the query does not accept `private_v4`, or prefers a kind of address that the Linode has.
 pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
     let private = AddressKind::PrivateV4.as_str();
     let order = query.value("addr").or_else(|| query.value("address_type"));

@@ -89,8 +89,8 @@ impl Linode {
     }
 }
 
-/// Adds the VPC addresses to their Linodes. They are used if the query wants them, or if there is
-/// no other private address; otherwise only if `network=` selects them.
+/// Adds the VPC addresses to their Linodes. If a Linode has another private address, its VPC
+/// addresses are used only if `address_type=vpc_v4` or `network=` selects them.
 pub(super) fn add_vpc(query: &Query, linodes: &mut [Instance], addresses: &[VpcAddress]) {
     let is_private = |address: &Address| address.kind == Some(AddressKind::PrivateV4);
     for linode in linodes {

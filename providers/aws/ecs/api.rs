@@ -55,7 +55,7 @@ impl<'a> Api<'a> {
         Ok(Self { part, url })
     }
 
-    /// A copy of this client that gets only a fraction of the remaining time.
+    /// Returns a clone whose timeout is the remaining time divided by `of`.
     pub(super) fn share(&self, of: u32) -> Self {
         let transport = &self.part.transport;
         let mut share = self.clone();

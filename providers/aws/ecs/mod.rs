@@ -103,7 +103,8 @@ async fn cluster(
     Ok(())
 }
 
-/// Whether the cluster does not exist. A cluster belongs to a single region.
+/// Whether the error means that the ECS cluster does not exist in the region that was asked. It may
+/// still exist in another region.
 pub(super) fn is_absent(error: &ResolveError) -> bool {
     let mut facts = error.context().iter();
     facts.any(|(name, fact)| *name == "code" && fact == "ClusterNotFoundException")

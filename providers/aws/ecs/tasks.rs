@@ -16,7 +16,7 @@ use super::super::settings::Settings;
 /// The name of the call.
 pub(super) const OPERATION: &str = "DescribeTasks";
 
-/// The desired status of tasks that are returned.
+/// The `desiredStatus` that an ECS task must have to be included in the result.
 pub(super) const RUNNING: &str = "RUNNING";
 
 /// The states before `RUNNING`, in which a task may have no address yet.
@@ -26,7 +26,7 @@ const STARTING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
 const NO_INTERFACE: &str =
     "has no network interface of its own, as in the modes `bridge` and `host`";
 
-/// Why `DescribeTasks` does not return a task that ended after it was listed.
+/// The failure reason that `DescribeTasks` reports for a task that ended after it was listed.
 const ENDED: &str = "MISSING";
 
 #[derive(Debug, Deserialize)]
@@ -169,8 +169,8 @@ fn unwanted(task: &Task, settings: &Settings, has_no_address: bool) -> Option<St
     }
 }
 
-/// The addresses of the first interface. Those of other interfaces are used only with `network=`.
-/// The containers list IPv6 addresses that the attachments lack.
+/// Collects a task's addresses. Those of secondary interfaces are used only if `network=` selects
+/// them. The task's containers are read too, because its attachments lack some IPv6 addresses.
 fn addresses(task: &Task, settings: &Settings) -> Result<Vec<Address>, ResolveError> {
     let of_attachments = task.attachments.iter().filter_map(|attachment| {
         let text = attachment.detail("privateIPv4Address")?;

@@ -32,7 +32,7 @@ pub(super) async fn ask(
     let question = question(name, kind, settings.options.edns0);
     let reply = ask_once(server, &question, settings).await?;
     if settings.options.edns0 && reply.metadata.response_code == ResponseCode::FormErr {
-        // An old server that does not support EDNS.
+        // Retry without EDNS: old servers that do not support it report a format error.
         return ask_once(server, &self::question(name, kind, false), settings).await;
     }
     Ok(reply)
@@ -80,7 +80,7 @@ async fn over_udp(server: SocketAddr, question: &Message) -> Result<Message, Net
     loop {
         let length = socket.recv(&mut buffer).await.map_err(io)?;
         let reply = Message::from_vec(buffer.get(..length).unwrap_or_default());
-        // A response to another question is late or forged.
+        // Ignore a response that does not match the question: it is late or forged.
         if let Ok(reply) = reply
             && is_answer(&reply, question)
         {

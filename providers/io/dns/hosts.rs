@@ -8,7 +8,7 @@ const PATH: &str = "/etc/hosts";
 /// Reads the hosts file of the system. If it cannot be read, it counts as empty, as in the C
 /// library.
 pub(super) fn text() -> String {
-    // Names are ASCII even if the file has another encoding than UTF-8.
+    // Lossy decoding is safe: host names are ASCII even if the file is not UTF-8.
     let bytes = std::fs::read(PATH).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -13,15 +13,15 @@ use super::{DnsError, Kept, Record, RecordData, RecordKind};
 pub struct Known {
     /// Its addresses.
     pub ips: Vec<IpAddr>,
-    /// How long they are valid: the shortest lifetime; `None` if unknown.
+    /// How long `ips` stays valid: the smallest TTL of its records; `None` if unknown.
     pub ttl: Option<Duration>,
     /// The error of an address family whose query failed, or the reason why `ips` is empty.
     pub error: Option<DnsError>,
 }
 
 impl Known {
-    /// Merges the answers to several queries. A family without records does not matter if the other
-    /// has some; a failed query does.
+    /// Merges the results of a name's A and AAAA queries. A failed query is always reported in
+    /// `error`. "No such record" is reported only if no query found an address.
     pub(super) fn merged(outcomes: Vec<Result<Vec<Record>, DnsError>>) -> Self {
         let mut known = Self::default();
         let mut absent = None;
@@ -38,7 +38,7 @@ impl Known {
         known
     }
 
-    /// The addresses that belong to these record types.
+    /// Filters a lookup's addresses by record type: A keeps IPv4, and AAAA keeps IPv6.
     pub(super) fn of_kinds(kept: Kept, kinds: &[RecordKind]) -> Self {
         let (mut ips, ttl) = match kept {
             Ok(kept) => kept,

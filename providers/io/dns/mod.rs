@@ -30,7 +30,7 @@ use hickory_net::NetError;
 
 use super::BoxFuture;
 
-/// The addresses of a name, IPv4 and IPv6, at least one.
+/// The result of resolving a name: its IPv4 and IPv6 addresses. `Ok` is never empty.
 pub type Found = Result<Vec<IpAddr>, DnsError>;
 
 /// Like [`Found`], with the time for which the addresses are valid; `None` if unknown.
@@ -60,7 +60,8 @@ pub enum DnsError {
         /// The error of the last query.
         source: NetError,
     },
-    /// This implementation of [`Dns`] only supports queries for all addresses.
+    /// This implementation of [`Dns`] does not support `ask`. It can resolve a host name, but
+    /// cannot query a specific record type or server.
     #[error("this lookup cannot ask name servers for `{host}`")]
     Shut {
         /// The name.
@@ -103,7 +104,7 @@ pub enum RecordKind {
 /// A record in an answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// How long it is valid. Zero for the hosts file, which may change at any time.
+    /// How long the record is valid. Zero if from the hosts file, which may change at any time.
     pub ttl: Duration,
     /// Its content.
     pub data: RecordData,
@@ -119,14 +120,14 @@ pub enum RecordData {
     Srv {
         /// Lower values are tried first.
         priority: u16,
-        /// The share among services with the same priority.
+        /// This target's relative share of traffic among SRV records with the same priority.
         weight: u16,
         /// The port.
         port: u16,
         /// The host, without a dot at the end.
         target: String,
     },
-    /// A string, with its strings joined. Bytes that are not UTF-8 are replaced.
+    /// A TXT record, with its segments concatenated. Bytes that are not UTF-8 are replaced.
     Text(String),
 }
 
@@ -143,12 +144,12 @@ pub trait Dns: fmt::Debug + Send + Sync {
         Box::pin(async move { Ok((found.await?, None)) })
     }
 
-    /// The addresses of a name for all these record types together: with a search list, all come
-    /// from the same fully qualified name. If `server` is given, it is asked instead of the hosts
-    /// file and the system's servers.
+    /// Resolves `host` for all record types in `kinds` at once, so that the search list expands it
+    /// to the same fully qualified name for each. If `server` is given, it is asked instead of the
+    /// hosts file and the system's servers.
     ///
-    /// The default implementation uses [`Dns::ask`] if that is supported, and otherwise all
-    /// addresses.
+    /// The default implementation uses [`Dns::ask`]. If that is unsupported, it filters the result
+    /// of `addresses_kept`.
     fn known<'a>(
         &'a self,
         host: &'a str,

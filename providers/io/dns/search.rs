@@ -62,7 +62,7 @@ pub(super) async fn ask(
     vec![Err(miss.into_error(owned()))]
 }
 
-/// The fully qualified names that may be meant, in the order in which they are tried.
+/// Expands `name` with the search list into fully qualified names, in the order to try them.
 pub(super) fn candidates(name: &Name, settings: &Settings) -> Vec<Name> {
     let mut whole = name.clone();
     whole.set_fqdn(true);
@@ -127,8 +127,8 @@ fn in_turn(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
     servers.skip(first).chain(before)
 }
 
-/// The records of this type in a response. If the server refuses or fails, the next one has to be
-/// asked.
+/// Extracts the records of type `kind` from a response. If the server refused or failed, returns
+/// `Miss::Unknown`, which tells the caller to try the next server.
 fn judge(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Miss> {
     match reply.metadata.response_code {
         ResponseCode::NoError => {}
@@ -139,7 +139,7 @@ fn judge(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Miss> {
     if !found.is_empty() {
         return Ok(found);
     }
-    // A server that only refers to other servers has no answer.
+    // Treat a referral to other servers as a failure: it does not prove that the record is absent.
     let head = &reply.metadata;
     let is_referral = !head.authoritative && !head.recursion_available && reply.answers.is_empty();
     if is_referral && !reply.authorities.is_empty() {

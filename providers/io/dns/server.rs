@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 pub(crate) enum Said {
     /// These records, valid for so many seconds.
     Records(u32, Vec<RData>),
-    /// Like `Records`, but over UDP only a truncated response.
+    /// Like `Records` over TCP. Over UDP, the response is truncated.
     Truncated(u32, Vec<RData>),
     /// The name does not exist.
     NoName,

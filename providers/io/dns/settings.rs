@@ -31,8 +31,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Reads the system's settings. If the file or a server in it is missing, the server on this
-    /// machine is used.
+    /// Reads `resolv.conf`. If it is missing or lists no name server, localhost is used.
     pub(super) fn of_system() -> Self {
         let text = std::fs::read(PATH).unwrap_or_default();
         Self::of_text(&String::from_utf8_lossy(&text), &Environment::Process)
@@ -47,7 +46,7 @@ impl Settings {
         }
     }
 
-    /// Parses the text of a file. Environment variables override it.
+    /// Parses the content of `resolv.conf`, with overrides from environment variables.
     pub(super) fn of_text(text: &str, environment: &Environment) -> Self {
         let mut text = text.to_owned();
         for (keyword, variable) in [("search", "LOCALDOMAIN"), ("options", "RES_OPTIONS")] {
@@ -94,7 +93,8 @@ fn socket_addr(server: &ScopedIp) -> Option<SocketAddr> {
     }
 }
 
-/// A link-local IPv6 address needs the name or number of its interface.
+/// Builds the socket address of an IPv6 name server. `zone` is the interface name or index that a
+/// link-local address needs, such as `eth0` in `fe80::1%eth0`.
 fn scoped(ip: Ipv6Addr, zone: Option<&str>) -> Option<SocketAddr> {
     let index = match zone {
         None => 0,

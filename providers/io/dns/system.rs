@@ -61,7 +61,7 @@ async fn answers(
     }
 }
 
-/// Answers the queries on a machine with the given hosts file.
+/// Resolves `host` from `file`, the content of the hosts file, or else asks the name servers.
 pub(super) async fn of_machine(
     file: &str,
     host: &str,
@@ -95,7 +95,7 @@ fn own(file: &str, host: &str) -> Vec<IpAddr> {
     ips
 }
 
-/// The addresses of these record types, with a TTL of zero because the hosts file may change.
+/// Converts the `ips` that match `kinds` to records. The TTL is zero: the hosts file may change.
 fn chosen(host: &str, ips: &[IpAddr], kinds: &[RecordKind]) -> Result<Vec<Record>, DnsError> {
     let wanted = ips
         .iter()
