@@ -1,8 +1,8 @@
 //! Three servers and a client form a cluster on loopback, in one process, and print what happens.
 //!
-//! The first server finds the others through a simulated EC2 API, the others have a list of
-//! addresses, and the client knows one server. Each line is a change that an agent noticed. With
-//! `--ui`, the agents keep running and show their web pages until the program is stopped.
+//! The servers have a list of addresses, and the client knows one server. With the `aws` feature,
+//! the first server finds the others through a simulated EC2 API instead. Each line is a change that
+//! an agent noticed. With `--ui`, the agents keep running and serve their web pages until Ctrl-C.
 
 #![expect(clippy::print_stdout, reason = "an example talks to a person")]
 
@@ -33,6 +33,7 @@ type Agents = BTreeMap<String, Agent>;
 const QUERY_TIMEOUT: Duration = Duration::from_millis(20);
 /// Timeout for the cluster to form; far longer than it normally takes.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(30);
+const HAS_AWS: bool = cfg!(feature = "aws");
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
@@ -42,13 +43,15 @@ async fn main() -> Result<(), Failure> {
     let instance = |n| ec2::Instance::running(&format!("i-{n}"), ip(n)).tag("role", "server");
     let has_page = std::env::args().any(|word| word == "--ui");
     let cloud = ec2::StandIn::start((1..=3).map(instance).collect()).await?;
-    log(
-        None,
-        &format!(
-            "an EC2 API with three instances tagged role=server: {}",
-            cloud.url()
-        ),
-    );
+    if HAS_AWS {
+        log(
+            None,
+            &format!(
+                "an EC2 API with three instances tagged role=server: {}",
+                cloud.url()
+            ),
+        );
+    }
 
     let started = Instant::now();
     let mut agents = Agents::new();
@@ -75,10 +78,12 @@ async fn main() -> Result<(), Failure> {
             &format!("{name}: a write through it is acknowledged"),
         );
     }
-    log(
-        None,
-        &format!("the EC2 API was asked {} time(s)", cloud.requests().len()),
-    );
+    if HAS_AWS {
+        log(
+            None,
+            &format!("the EC2 API was asked {} time(s)", cloud.requests().len()),
+        );
+    }
     if has_page {
         log(
             None,
@@ -106,7 +111,7 @@ fn describe(n: u8, ip: impl Fn(u8) -> Ipv4Addr, ec2: &str, dir: &Path) -> (Strin
         format!("--data-dir={}", dir.join(&name).display()),
     ];
     match n {
-        1 => flags.push(format!(
+        1 if HAS_AWS => flags.push(format!(
             "--retry-join=provider=aws region=eu-west-1 tag_key=role tag_value=server \
              endpoint={ec2} access_key_id=example secret_access_key=example"
         )),
