@@ -349,7 +349,7 @@ words! {
     /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
         /// More than half of all potential servers must agree to bootstrap (rule 5 of
-        /// `docs/one-cluster.md`).
+        /// `src/docs/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

@@ -144,7 +144,8 @@ pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
 impl std::fmt::Display for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Remembered(_) => f.write_str("members of the last run"),
+            // Programs see this name in `/v1/agent/why`, so it must not change.
+            Self::Remembered(_) => f.write_str("members of the last life"),
             Self::Retry(source) => source.fmt(f),
         }
     }
