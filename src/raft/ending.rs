@@ -3,10 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver as _;
+
 use super::error::TransferError;
 use super::handle::Raft;
 use super::log::LogStore;
-use super::view::until;
 use crate::types::RaftId;
 
 /// How long [`Raft::shutdown`] waits for the log to close. Flushing the pending writes normally
@@ -29,14 +30,17 @@ impl Raft {
     }
 
     async fn ended(&self) -> String {
-        let mut view = self.view();
+        // This channel closes with openraft's core, and does not wake on every heartbeat.
+        let mut server = self.inner.raft.server_metrics();
+        let core_ended = async { while server.changed().await.is_ok() {} };
         let machine_ended = async { self.inner.machine_ended.lock().await.recv().await };
         // Prefer the most specific reason: the log's error names the file, and the error of
         // openraft's core explains why the state machine ended.
         let ended = tokio::select! {
             biased;
             reason = LogStore::failed(self.inner.log_failure.clone()) => return reason,
-            _closed = until(&mut view, |_| false) => "the raft task ended",
+            // Unless the core panics, it leaves its error in the status.
+            () = core_ended => "panicked",
             _closed = machine_ended => "the state machine ended",
         };
         self.status().failure.unwrap_or_else(|| ended.to_owned())
