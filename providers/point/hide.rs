@@ -87,7 +87,8 @@ impl Tables<'_> {
     /// provider.
     pub(super) fn is_known(&self, word: &str) -> bool {
         let typos = word.chars().count() / 4;
-        word == "provider"
+        // Users copy `addr_type` from examples for `aws`, which this build may not include.
+        matches!(word, "provider" | "addr_type")
             || SECRETS.contains(&word)
             || self.all_keys().any(|key| key.name == word)
             || self.own_keys().any(|key| is_similar(word, key.name, typos))
