@@ -542,7 +542,7 @@ telemetry {
   # Tags for every value that is sent there, each name:value.
   #dogstatsd_tags = ["env:prod"]
 
-  # The first part of the names of metrics that Consul has too.
+  # The prefix of the Consul-compatible metric names.
   metrics_prefix = "consul"
 
   # Leave the host name out of the names of gauges in JSON and for statsd.

@@ -41,7 +41,7 @@ pub(super) struct Keyring {
     #[arg(long)]
     local_only: bool,
 
-    /// 0 to 5; has no effect, because members answer over TCP
+    /// Extra relays for UDP responses, 0 to 5; has no effect, because members answer over TCP
     #[arg(
         long,
         value_name = "N",

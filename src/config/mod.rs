@@ -89,11 +89,11 @@ pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, Con
     .map(|(loaded, _merged)| loaded)
 }
 
-/// Checks files and directories for an agent on any machine, and returns the warnings. `format` is
+/// Validates configuration files and directories, and returns the warnings. `format` is
 /// the value of `-config-format`, if given.
 ///
 /// # Errors
-/// Every error. None of them depends on the name or addresses of this machine.
+/// All errors found. None of them depends on the name or addresses of this machine.
 pub fn load_files(
     paths: &[PathBuf],
     format: Option<&str>,

@@ -11,7 +11,7 @@ pub(super) enum Place {
     Default,
     /// A flag of the command line, without its dash.
     Flag(&'static str),
-    /// A position in a file, named by its path, or in the Nth `-hcl` flag, named `-hcl#N`.
+    /// A position in a document. The string is the file's path, or `-hcl#N` for the Nth `-hcl` flag.
     Document(String, Position),
 }
 

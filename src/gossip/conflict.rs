@@ -113,7 +113,8 @@ impl fmt::Display for Party {
 pub enum RefusedBy {
     /// The conflicting agent itself sent the refusal, which proves that it is alive.
     Other,
-    /// A third member sent the refusal, because the conflicting agent is in its member list.
+    /// A third member refused the join: for example, C refuses A because its member list already
+    /// has an agent B with the same name.
     Third,
 }
 

@@ -14,14 +14,14 @@ pub enum Event {
     Started,
     /// A join source's lookup succeeded, failed or timed out.
     Resolved {
-        /// The token of the action that produced this result.
+        /// The correlation id of the action that produced this result.
         token: Token,
         /// The result of the lookup.
         answer: Result<Found, Failure>,
     },
     /// Every address of a [`Join`](super::Action::Join) was tried.
     Joined {
-        /// The token of the action that produced this result.
+        /// The correlation id of the action that produced this result.
         token: Token,
         /// The addresses at which another agent was joined. If empty, the join failed.
         reached: Vec<Address>,
@@ -31,7 +31,7 @@ pub enum Event {
     /// A [`Join`](super::Action::Join) failed: either no connection attempt completed, or all
     /// failed for a reason that the driver can name.
     JoinFailed {
-        /// The token of the action that produced this result.
+        /// The correlation id of the action that produced this result.
         token: Token,
         /// The cause.
         failure: Failure,

@@ -196,8 +196,8 @@ impl Source {
         self.fresh = refreshes;
     }
 
-    /// Counts down the periodic refreshes to skip. Returns `true` if none were left, so that this
-    /// source is due for a lookup.
+    /// Whether this periodic refresh should look up the source. If the source still has to skip
+    /// some refreshes, this counts one of them as skipped.
     pub(super) const fn take_refresh(&mut self) -> bool {
         let is_due = self.fresh == 0;
         self.fresh = self.fresh.saturating_sub(1);

@@ -87,10 +87,10 @@ pub(crate) struct RaftMessage {
     pub(crate) message: Bytes,
 }
 
-/// The response to a raft message, with the sender's generation, which tells apart different runs
-/// of the same node.
+/// The response to a raft message, with the responder's generation, which identifies one run of
+/// that node.
 ///
-/// If a data directory was copied, two processes have the same raft id. The receiver must know
+/// If a data directory was copied, two processes have the same raft id. The requester must know
 /// which one responded.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RaftAnswer {

@@ -14,7 +14,7 @@ settings! {
     /// Tags for every value that is sent there, each name:value.
     "telemetry.dogstatsd_tags" => telemetry.dogstatsd_tags;
 
-    /// The first part of the names of metrics that Consul has too.
+    /// The prefix of the Consul-compatible metric names.
     "telemetry.metrics_prefix" => telemetry.metrics_prefix = |it| it.parse_required(prefix),
         default("consul");
 
