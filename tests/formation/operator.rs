@@ -7,7 +7,7 @@ use quorate::bootstrap::{self, Ballot, Message, Proposal, Server};
 use quorate::datadir::DataDir;
 use quorate::types::{ClusterId, MemberStatus, NodeId, RaftId};
 
-use crate::support::{Agent, Output, World, eventually, quorate};
+use crate::support::{Agent, Output, STEADY, World, eventually, quorate};
 
 async fn operate(agent: &Agent, words: &[&str]) -> Output {
     let args: Vec<&str> = ["operator"].iter().chain(words).copied().collect();
@@ -29,7 +29,7 @@ async fn ids(agent: &Agent) -> BTreeMap<String, String> {
 #[tokio::test]
 async fn leadership_goes_to_the_server_that_is_named() {
     let world = World::new();
-    let mut servers = world.servers(3, &[]);
+    let mut servers = world.servers(3, &[STEADY]);
     for server in &servers {
         server.write(&format!("by/{}", server.addr()), "1").await;
     }
