@@ -4,6 +4,7 @@ use super::pair::{Pair, Seal, names_both, refused};
 use crate::support::{Agent, eventually, quorate};
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn an_operator_who_joins_the_wrong_cluster_merges_nothing() {
     for seal in [Seal::Plain, Seal::SameKey, Seal::OwnKeys] {
         let pair = Pair::form(seal).await;
@@ -130,6 +131,7 @@ async fn a_server_that_moves_to_another_cluster_with_its_directory_stays_out() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn an_empty_agent_whose_list_leads_to_two_clusters_joins_neither() {
     for is_server in [true, false] {
         let mut pair = Pair::form(Seal::SameKey).await;

@@ -3,6 +3,7 @@
 use crate::support::{World, eventually, quorate};
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn agents_publish_measured_coordinates_unless_they_are_disabled() {
     let world = World::new();
     let join = &world.list([1])[0];

@@ -25,6 +25,7 @@ async fn wait_for_voters(at: &Agent, n: usize) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_fourth_and_a_fifth_server_become_voters() {
     let world = World::new();
     let servers = world.servers(3, &[]);

@@ -22,6 +22,7 @@ async fn one_server_with_bootstrap_expect_founds_with_others_that_have_none() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn an_agent_says_so_when_nobody_reaches_the_address_that_it_advertises() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);

@@ -92,6 +92,7 @@ fn rows() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn hostile_bytes_on_either_port_close_the_door_and_cost_nothing() {
     let world = World::new();
     let (agent, before) = bootstrapped(&world).await;

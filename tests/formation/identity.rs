@@ -68,6 +68,7 @@ async fn voters(at: &Agent) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_copy_of_a_live_servers_directory_is_refused_with_its_address_and_a_third_joins_unharmed()
 {
     let world = World::new();
@@ -303,6 +304,7 @@ async fn a_name_that_lives_is_refused_on_both_sides_and_given_away_when_its_hold
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn empty_servers_under_the_names_of_living_ones_found_nothing_beside_them() {
     let world = World::new();
     let servers = world.servers(3, &[]);

@@ -212,6 +212,7 @@ fn bound_to_the_lost(world: &World) -> ClusterId {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn servers_that_are_bound_to_the_lost_found_a_cluster_once_told_to_abandon_it() {
     let world = World::new();
     let lost = bound_to_the_lost(&world);

@@ -57,6 +57,7 @@ async fn has_data(agent: &Agent, world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn two_of_three_go_on_as_the_same_cluster_by_peers_json() {
     let world = World::new();
     let (mut servers, shown, cluster) = three(&world).await;

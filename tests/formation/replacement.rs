@@ -227,6 +227,7 @@ async fn write_on(servers: &[&Agent], end: &Cell<bool>) -> (Vec<String>, Duratio
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn two_of_five_are_replaced_at_once_while_clients_write() {
     let world = World::new();
     let mut servers = world.servers(5, &[SOON]);

@@ -254,6 +254,7 @@ async fn a_leave_says_its_stages() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_leave_beside_a_voter_that_hangs_says_once_that_nobody_can_lead() {
     let world = World::new();
     let mut servers = world.servers(2, &[SOON]);

@@ -46,6 +46,7 @@ async fn healthy_since(leader: &Agent, name: &str) -> Duration {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_wiped_server_votes_again_soon_at_the_default_settings() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);

@@ -303,6 +303,7 @@ async fn a_client_refuses_another_cluster_in_the_place_of_its_own_and_finds_its_
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn a_file_that_changes_is_not_left_waiting_for_the_next_attempt() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);

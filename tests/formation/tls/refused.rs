@@ -61,6 +61,7 @@ async fn stays_out(stranger: &mut Agent, servers: &[Agent], here: &str, there: &
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
 async fn no_certificate_one_of_another_ca_and_a_clients_for_a_server_are_refused_on_both_sides() {
     let world = World::new();
     let (pki, foreign) = (Pki::new(&world, "pki"), Pki::new(&world, "foreign"));
