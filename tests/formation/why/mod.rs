@@ -179,12 +179,16 @@ async fn servers_with_two_gossip_keys_name_who_has_another() {
     let three = three.map(|(n, key)| server(&world, n, &[1, 2, 3], &[key]));
     let [first, second, third] = &three;
     let fault = listening(&[first, second, third]).await;
-    let said = all_say(fault, "gossip-key-mismatch", &[first, second, third]).await;
+    all_say(fault, "gossip-key-mismatch", &[first, second, third]).await;
+    // An incoming connection reveals the mismatch, but not the peer's address. An agent learns that
+    // only from its own attempt to join, which may come later.
     let address = format!("{}:8301", world.addr(3));
-    for said in &said[..2] {
-        assert_eq!(listed(said, "Missing"), [address.as_str()]);
+    for server in [first, second] {
+        eventually("n3 is named", || async {
+            (listed(&why(server).await, "Missing") == [address.as_str()]).then_some(())
+        })
+        .await;
     }
-    // Others may join it before it joins them, and then it knows less at first.
     eventually("n3 says what to do", || async {
         let said = why(third).await;
         let line = said["Line"].as_str()?;
