@@ -215,20 +215,25 @@ async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
     tab.open(&agent.page("dc1/nodes")).await;
     tab.until("document.querySelectorAll('tbody tr').length > 199")
         .await;
-    let mut held = Vec::new();
     // The page updates four times a minute. Counting updates makes a slow machine do the same work.
-    for minutes in [10, 60] {
-        let mut least = f64::MAX;
-        for left in (0..minutes * 4).rev() {
+    let pass = async |minutes| {
+        for _ in 0..minutes * 4 {
             tab.run(NEXT_UPDATE).await;
-            // The least of the last samples, since an answer may be on its way during any of them.
-            if left < 8 {
-                tab.call("HeapProfiler.collectGarbage", json!({})).await;
-                let usage = tab.call("Runtime.getHeapUsage", json!({})).await;
-                least = least.min(usage["usedSize"].as_f64().unwrap());
-            }
         }
-        held.push(least);
+    };
+    let heap = async || {
+        tab.call("HeapProfiler.collectGarbage", json!({})).await;
+        let usage = tab.call("Runtime.getHeapUsage", json!({})).await;
+        usage["usedSize"].as_f64().unwrap()
+    };
+    let mut held = [f64::MAX; 2];
+    for (least, minutes) in held.iter_mut().zip([10, 60]) {
+        pass(minutes).await;
+        // A response in flight inflates some samples, whereas a leak inflates all. The samples do
+        // not wait for updates, or each could meet the same phase of a request.
+        for _ in 0..100 {
+            *least = least.min(heap().await);
+        }
     }
     println!("memory after ten minutes and after an hour more: {held:?} bytes");
     assert!(held[1] < held[0] * 1.1, "{held:?}");
