@@ -97,11 +97,11 @@ herd *ARGS:
 
 # Measure three servers and 50 clients: joining, failures, recovery, restarts, stops: just life 3 --beside PROGRAM
 life *ARGS:
-    cargo bench {{small}} --bench life -- {{ARGS}}
+    cargo bench --profile dist {{small}} --bench life -- {{ARGS}}
 
 # Measure three servers under load: keys, services, DNS, blocking queries, memory: just load 3 --beside PROGRAM
 load *ARGS:
-    cargo bench {{small}} --bench load -- {{ARGS}}
+    cargo bench --profile dist {{small}} --bench load -- {{ARGS}}
 
 # Measure the time from the repair of a fault until all agents are ready: just cure 3 --only port
 cure *ARGS:
