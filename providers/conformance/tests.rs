@@ -48,10 +48,11 @@ async fn no_provider_takes_a_hostile_answer_for_an_answer() {
         for (sample, hostile) in each {
             let text = sample.query(*provider, &registry).unwrap();
             let tape = Tape::always(hostile).await;
-            let variables = sample.variables.iter();
-            let variables: Vec<(&str, &str)> =
-                variables.map(|(n, v)| (n.as_str(), v.as_str())).collect();
-            let tape = tape.with_variables(&variables);
+            // These requests use real sockets, so logins must go to the local server too.
+            let url = tape.url();
+            let host = url.replace("http://", "");
+            let tape = tape
+                .with_variables(&[("GCE_METADATA_HOST", &host), ("AZURE_AUTHORITY_HOST", &url)]);
             if let Ok(answer) = tape.resolve(&text).await {
                 all.push(format!("{}: {hostile:?}: {answer:?}", provider.name()));
             }
