@@ -20,7 +20,7 @@ lint:
 fmt:
     cargo fmt --all --check
 
-# Run all tests.
+# Run the tests, except the slow ones of `just long`.
 test *ARGS:
     cargo test {{ARGS}}
 
