@@ -126,10 +126,6 @@ async fn the_watchdog_is_fed_at_half_its_time_and_starves_while_the_process_stan
         .await;
     println!("fed again after {:?}", next - at);
     server.signal("STOP").await;
-    eventually("the process stands", || async {
-        server.is_stopped().then_some(())
-    })
-    .await;
     let fed = manager.count("WATCHDOG=1");
     // Ten times the watchdog interval.
     let quiet = tokio::time::timeout(Duration::from_secs(2), manager.told(Instant::now(), "W"));

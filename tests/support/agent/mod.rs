@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
-use super::PATIENCE;
+use super::{PATIENCE, eventually};
 
 /// The program to test.
 pub(crate) const OURS: &str = env!("CARGO_BIN_EXE_quorate");
@@ -109,11 +109,13 @@ impl Agent {
         self.child.id().unwrap()
     }
 
-    /// Whether the process is stopped, as by SIGSTOP.
-    pub(crate) fn is_stopped(&self) -> bool {
-        let path = format!("/proc/{}/stat", self.pid());
-        let stat = std::fs::read_to_string(path).unwrap();
-        stat.rsplit(") ").next().unwrap().starts_with('T')
+    /// Whether every thread of the process is stopped, as by SIGSTOP.
+    fn is_stopped(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid())).unwrap();
+        threads
+            // A thread may exit between the listing and the read.
+            .filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("stat")).ok())
+            .all(|stat| stat.rsplit(") ").next().unwrap().starts_with('T'))
     }
 
     /// Kills with SIGKILL and waits for the end.
@@ -122,6 +124,9 @@ impl Agent {
     }
 
     /// Sends a signal by name, such as `TERM`.
+    ///
+    /// For `STOP` it also waits until the process has stopped. Linux delivers the signal to one
+    /// thread, and the other threads keep serving requests until that thread is scheduled.
     pub(crate) async fn signal(&self, name: &str) {
         let pid = self.child.id().unwrap().to_string();
         let sent = Command::new("kill")
@@ -130,6 +135,12 @@ impl Agent {
             .await
             .unwrap();
         assert!(sent.success());
+        if name == "STOP" {
+            eventually("the process stops", || async {
+                self.is_stopped().then_some(())
+            })
+            .await;
+        }
     }
 
     /// Waits for the end, and returns the exit code.
