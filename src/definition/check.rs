@@ -234,7 +234,7 @@ impl Fields {
             Probe::Tcp { address, tls }
         } else if !self.udp.is_empty() {
             Probe::Udp { address: self.udp }
-        } else if !self.alias_node.is_empty() || !self.alias_service.is_empty() {
+        } else if self.is_alias() {
             let (node, service) = (self.alias_node, self.alias_service);
             Probe::Alias { node, service }
         } else if !self.docker.is_empty() {

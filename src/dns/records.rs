@@ -197,24 +197,18 @@ fn weight(instance: &Instance) -> u16 {
 pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
     let mut records = Records::default();
     match Endpoint::read(&node.address) {
-        Endpoint::Address(address) if is_wanted(question.kind, address) => {
-            let record = address_record(question.name.clone(), address, question.ttl);
-            records.answers.push(record);
-        }
+        Endpoint::Address(address) => records = of_address(address, question),
         Endpoint::Host(host) if question.kind != RecordType::TXT => {
             records.add_alias(host, question);
         }
-        Endpoint::Address(_) | Endpoint::Host(_) => {}
+        Endpoint::Host(_) => {}
     }
+    let texts = metadata(node, question.name, question.ttl);
     // As in Consul, an ANY query gets the metadata TXT records even if the answer has a CNAME.
     if matches!(question.kind, RecordType::TXT | RecordType::ANY) {
-        records
-            .answers
-            .extend(metadata(node, question.name, question.ttl));
+        records.answers.extend(texts);
     } else if question.adds_metadata {
-        records
-            .additionals
-            .extend(metadata(node, question.name, question.ttl));
+        records.additionals.extend(texts);
     }
     records
 }

@@ -1,5 +1,6 @@
 //! Parses nodes, services, checks and sessions in the body of requests.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::reply::Refusal;
@@ -155,10 +156,7 @@ pub(super) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
 
 /// Infers a check's type from the field that is set in its definition (`HTTP`, `TCP`, ...).
 fn kind_of(definition: &str) -> &'static str {
-    let Ok(definition) = serde_json::from_str(definition).map(Loose::new) else {
-        return "";
-    };
-    let Ok(mut definition) = definition else {
+    let Ok(Ok(mut definition)) = serde_json::from_str(definition).map(Loose::new) else {
         return "";
     };
     let kinds = [
@@ -276,11 +274,9 @@ fn lock_delay(body: &mut Loose) -> Result<Duration, Refusal> {
     delay.ok_or_else(|| Refusal::decode(&"LockDelay: a duration such as 15s is expected"))
 }
 
-fn tagged_addresses(
-    body: &mut Loose,
-) -> Result<std::collections::BTreeMap<String, ServiceAddress>, Refusal> {
+fn tagged_addresses(body: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>, Refusal> {
     let Some(serde_json::Value::Object(fields)) = body.take("TaggedAddresses") else {
-        return Ok(std::collections::BTreeMap::new());
+        return Ok(BTreeMap::new());
     };
     let addresses = fields.into_iter().map(|(name, value)| {
         let mut address = Loose::new(value)?;

@@ -208,7 +208,7 @@ fn serve(
         Ok(params) => {
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
             let request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
-            (endpoint.handler)(context.clone(), request)
+            endpoint.handler.call(context.clone(), request)
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
     };

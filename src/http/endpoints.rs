@@ -4,7 +4,7 @@ use axum::http::Method;
 use futures_util::future::BoxFuture;
 
 use super::endpoint::Context;
-use super::reply::{Refusal, Reply};
+use super::reply::HandlerResult;
 use super::request::ApiRequest;
 use super::v1::{
     agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
@@ -13,10 +13,21 @@ use super::v1::{
 use super::v1::{agent_checks, agent_services};
 
 /// An endpoint's handler. It runs after the method, access rules and parameters have been checked.
-type Handler = fn(Context, ApiRequest) -> BoxFuture<'static, Result<Reply, Refusal>>;
+pub(super) trait Handler {
+    fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult>;
+}
+
+impl<F, Fut> Handler for F
+where
+    F: Fn(Context, ApiRequest) -> Fut,
+    Fut: Future<Output = HandlerResult> + Send + 'static,
+{
+    fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
+        Box::pin(self(context, request))
+    }
+}
 
 /// An entry in the routing table.
-#[derive(Debug)]
 pub(super) struct Endpoint {
     /// The path. If it ends with a slash, the endpoint serves everything below it.
     pub(super) path: &'static str,
@@ -27,7 +38,7 @@ pub(super) struct Endpoint {
     pub(super) is_routed: bool,
     /// The parameters that are refused.
     pub(super) refuses: &'static [Unsupported],
-    pub(super) handler: Handler,
+    pub(super) handler: &'static dyn Handler,
 }
 
 /// A parameter that Consul supports at an endpoint and this agent does not.
@@ -61,260 +72,180 @@ const WAN: Unsupported = without("wan", &[""], NO_WAN);
 
 /// Every endpoint.
 pub(super) const ENDPOINTS: &[Endpoint] = &[
-    row("/v1/status/leader", GET, true, &[], status::leader),
-    row("/v1/status/peers", GET, true, &[], status::peers),
-    row("/v1/status/live", GET, false, &[], status::live),
-    row("/v1/status/ready", GET, false, &[], status::ready),
-    row("/v1/status/formed", GET, false, &[], status::formed),
-    row("/v1/agent/self", GET, false, &[], agent::own),
-    row("/v1/agent/host", GET, false, &[], host::host),
-    row("/v1/agent/version", GET, false, &[], agent::version),
-    row("/v1/agent/why", GET, false, &[], why::own),
-    row("/v1/agent/reload", PUT, false, &[], agent::reload),
-    row("/v1/agent/metrics", GET, false, &[], telemetry::metrics),
-    row(
-        "/v1/agent/metrics/stream",
-        GET,
-        false,
-        &[],
-        telemetry::metrics_stream,
-    ),
-    row("/v1/agent/monitor", GET, false, &[], telemetry::monitor),
-    row("/debug/pprof/", GET, false, &[], profile::serve),
-    row(
+    routed("/v1/status/leader", GET, &status::leader),
+    routed("/v1/status/peers", GET, &status::peers),
+    local("/v1/status/live", GET, &status::live),
+    local("/v1/status/ready", GET, &status::ready),
+    local("/v1/status/formed", GET, &status::formed),
+    local("/v1/agent/self", GET, &agent::own),
+    local("/v1/agent/host", GET, &host::host),
+    local("/v1/agent/version", GET, &agent::version),
+    local("/v1/agent/why", GET, &why::own),
+    local("/v1/agent/reload", PUT, &agent::reload),
+    local("/v1/agent/metrics", GET, &telemetry::metrics),
+    local("/v1/agent/metrics/stream", GET, &telemetry::metrics_stream),
+    local("/v1/agent/monitor", GET, &telemetry::monitor),
+    local("/debug/pprof/", GET, &profile::serve),
+    routed(
         "/v1/snapshot",
         &[Method::GET, Method::PUT],
-        true,
+        &snapshot::serve,
+    ),
+    local("/v1/agent/members", GET, &agent::members).refusing(&[
+        WAN,
+        // Consul's command `members` sends `_all`.
+        without("segment", &["", "_all"], "there are no network segments"),
+    ]),
+    local("/v1/agent/join/", PUT, &agent::join).refusing(&[WAN]),
+    local("/v1/agent/leave", PUT, &agent::leave),
+    local("/v1/agent/force-leave/", PUT, &agent::force_leave).refusing(&[without(
+        "wan",
         &[],
-        snapshot::serve,
-    ),
-    row(
-        "/v1/agent/members",
-        GET,
-        false,
-        &[
-            WAN,
-            // Consul's command `members` sends `_all`.
-            without("segment", &["", "_all"], "there are no network segments"),
-        ],
-        agent::members,
-    ),
-    row("/v1/agent/join/", PUT, false, &[WAN], agent::join),
-    row("/v1/agent/leave", PUT, false, &[], agent::leave),
-    row(
-        "/v1/agent/force-leave/",
-        PUT,
-        false,
-        &[without("wan", &[], NO_WAN)],
-        agent::force_leave,
-    ),
-    list("/v1/catalog/datacenters", catalog::datacenters),
-    row("/v1/catalog/register", PUT, true, &[], catalog::register),
-    row(
-        "/v1/catalog/deregister",
-        PUT,
-        true,
-        &[],
-        catalog::deregister,
-    ),
-    list("/v1/catalog/nodes", catalog::nodes),
-    list("/v1/catalog/services", catalog::services),
-    list("/v1/catalog/service/", catalog::service),
-    list("/v1/catalog/node/", catalog::node),
-    list("/v1/catalog/node-services/", catalog::node_services),
-    list("/v1/health/node/", health::node),
-    list("/v1/health/checks/", health::service_checks),
-    list("/v1/health/service/", health::service),
-    list("/v1/health/state/", health::state),
-    list("/v1/internal/ui/services", internal::services),
-    list("/v1/internal/ui/node/", internal::node),
-    row("/v1/session/create", PUT, true, &[], session::create),
-    row("/v1/session/destroy/", PUT, true, &[], session::destroy),
-    row("/v1/session/renew/", PUT, true, &[], session::renew),
-    list("/v1/session/info/", session::info),
-    list("/v1/session/node/", session::of_node),
-    list("/v1/session/list", session::list),
-    row("/v1/txn", PUT, true, &[], txn::serve),
-    row("/v1/event/fire/", PUT, true, &[], event::fire),
-    list("/v1/event/list", event::list),
-    list("/v1/coordinate/datacenters", coordinate::datacenters),
-    list("/v1/coordinate/nodes", coordinate::nodes),
-    list("/v1/coordinate/node/", coordinate::node),
-    row("/v1/coordinate/update", PUT, true, &[], coordinate::update),
-    list("/v1/operator/usage", usage::usage),
-    row("/v1/agent/connect/ca/roots", GET, false, &[], mesh::roots),
-    row("/v1/connect/ca/roots", GET, true, &[], mesh::roots),
-    row(
+        NO_WAN,
+    )]),
+    routed("/v1/catalog/datacenters", GET, &catalog::datacenters),
+    routed("/v1/catalog/register", PUT, &catalog::register),
+    routed("/v1/catalog/deregister", PUT, &catalog::deregister),
+    routed("/v1/catalog/nodes", GET, &catalog::nodes),
+    routed("/v1/catalog/services", GET, &catalog::services),
+    routed("/v1/catalog/service/", GET, &catalog::service),
+    routed("/v1/catalog/node/", GET, &catalog::node),
+    routed("/v1/catalog/node-services/", GET, &catalog::node_services),
+    routed("/v1/health/node/", GET, &health::node),
+    routed("/v1/health/checks/", GET, &health::service_checks),
+    routed("/v1/health/service/", GET, &health::service),
+    routed("/v1/health/state/", GET, &health::state),
+    routed("/v1/internal/ui/services", GET, &internal::services),
+    routed("/v1/internal/ui/node/", GET, &internal::node),
+    routed("/v1/session/create", PUT, &session::create),
+    routed("/v1/session/destroy/", PUT, &session::destroy),
+    routed("/v1/session/renew/", PUT, &session::renew),
+    routed("/v1/session/info/", GET, &session::info),
+    routed("/v1/session/node/", GET, &session::of_node),
+    routed("/v1/session/list", GET, &session::list),
+    routed("/v1/txn", PUT, &txn::serve),
+    routed("/v1/event/fire/", PUT, &event::fire),
+    routed("/v1/event/list", GET, &event::list),
+    routed("/v1/coordinate/datacenters", GET, &coordinate::datacenters),
+    routed("/v1/coordinate/nodes", GET, &coordinate::nodes),
+    routed("/v1/coordinate/node/", GET, &coordinate::node),
+    routed("/v1/coordinate/update", PUT, &coordinate::update),
+    routed("/v1/operator/usage", GET, &usage::usage),
+    local("/v1/agent/connect/ca/roots", GET, &mesh::roots),
+    routed("/v1/connect/ca/roots", GET, &mesh::roots),
+    routed(
         "/v1/acl/",
         &[Method::GET, Method::PUT, Method::POST, Method::DELETE],
-        true,
-        &[],
-        mesh::no_acls,
+        &mesh::no_acls,
     ),
-    row(
+    routed(
         "/v1/kv/",
         &[Method::GET, Method::PUT, Method::DELETE],
-        true,
-        &[],
-        kv::serve,
+        &kv::serve,
     ),
-    row(
+    local(
         "/v1/operator/keyring",
         &[Method::GET, Method::POST, Method::PUT, Method::DELETE],
-        false,
-        &[],
-        keyring::serve,
+        &keyring::serve,
     ),
-    row(
+    routed(
         "/v1/operator/raft/configuration",
         GET,
-        true,
-        &[],
-        operator::raft_configuration,
+        &operator::raft_configuration,
     ),
-    row(
+    routed(
         "/v1/operator/raft/peer",
         &[Method::DELETE],
-        true,
-        &[],
-        operator::remove_peer,
+        &operator::remove_peer,
     ),
-    row(
+    routed(
         "/v1/operator/raft/transfer-leader",
         &[Method::POST],
-        true,
-        &[],
-        operator::transfer_leader,
+        &operator::transfer_leader,
     ),
-    row(
+    routed(
         "/v1/operator/autopilot/configuration",
         &[Method::GET, Method::PUT],
-        true,
-        &[],
-        autopilot::configuration,
+        &autopilot::configuration,
     ),
-    row(
-        "/v1/operator/autopilot/health",
-        GET,
-        true,
-        &[],
-        autopilot::health,
-    ),
-    row(
-        "/v1/operator/autopilot/state",
-        GET,
-        true,
-        &[],
-        autopilot::state,
-    ),
-    row("/v1/operator/why", GET, false, &[], why::servers),
-    row(
+    routed("/v1/operator/autopilot/health", GET, &autopilot::health),
+    routed("/v1/operator/autopilot/state", GET, &autopilot::state),
+    local("/v1/operator/why", GET, &why::servers),
+    local(
         "/v1/operator/bootstrap/abandon",
         PUT,
-        false,
-        &[],
-        operator::abandon_founding,
+        &operator::abandon_founding,
     ),
-    row(
-        "/v1/agent/services",
-        GET,
-        false,
-        &[],
-        agent_services::services,
-    ),
-    row(
-        "/v1/agent/service/",
-        GET,
-        false,
-        &[],
-        agent_services::service,
-    ),
-    row(
-        "/v1/agent/service/register",
-        PUT,
-        false,
-        &[],
-        agent_services::register,
-    ),
-    row(
+    local("/v1/agent/services", GET, &agent_services::services),
+    local("/v1/agent/service/", GET, &agent_services::service),
+    local("/v1/agent/service/register", PUT, &agent_services::register),
+    local(
         "/v1/agent/service/deregister/",
         PUT,
-        false,
-        &[],
-        agent_services::deregister,
+        &agent_services::deregister,
     ),
-    row(
+    local(
         "/v1/agent/service/maintenance/",
         PUT,
-        false,
-        &[],
-        agent_services::maintenance,
+        &agent_services::maintenance,
     ),
-    row(
+    local(
         "/v1/agent/maintenance",
         PUT,
-        false,
-        &[],
-        agent_services::node_maintenance,
+        &agent_services::node_maintenance,
     ),
-    row("/v1/agent/checks", GET, false, &[], agent_checks::checks),
-    row(
-        "/v1/agent/check/register",
-        PUT,
-        false,
-        &[],
-        agent_checks::register,
-    ),
-    row(
+    local("/v1/agent/checks", GET, &agent_checks::checks),
+    local("/v1/agent/check/register", PUT, &agent_checks::register),
+    local(
         "/v1/agent/check/deregister/",
         PUT,
-        false,
-        &[],
-        agent_checks::deregister,
+        &agent_checks::deregister,
     ),
-    row("/v1/agent/check/pass/", PUT, false, &[], agent_checks::pass),
-    row("/v1/agent/check/warn/", PUT, false, &[], agent_checks::warn),
-    row("/v1/agent/check/fail/", PUT, false, &[], agent_checks::fail),
-    row(
-        "/v1/agent/check/update/",
-        PUT,
-        false,
-        &[],
-        agent_checks::update,
-    ),
-    row(
+    local("/v1/agent/check/pass/", PUT, &agent_checks::pass),
+    local("/v1/agent/check/warn/", PUT, &agent_checks::warn),
+    local("/v1/agent/check/fail/", PUT, &agent_checks::fail),
+    local("/v1/agent/check/update/", PUT, &agent_checks::update),
+    local(
         "/v1/agent/health/service/id/",
         GET,
-        false,
-        &[],
-        agent_checks::health_by_id,
+        &agent_checks::health_by_id,
     ),
-    row(
+    local(
         "/v1/agent/health/service/name/",
         GET,
-        false,
-        &[],
-        agent_checks::health_by_name,
+        &agent_checks::health_by_name,
     ),
 ];
 
-/// Defines a GET endpoint that checks `?dc` and has no unsupported parameters.
-const fn list(path: &'static str, handler: Handler) -> Endpoint {
-    row(path, GET, true, &[], handler)
-}
-
-const fn row(
+/// Defines an endpoint for the cluster's data. It rejects a `?dc` that names another datacenter.
+const fn routed(
     path: &'static str,
     methods: &'static [Method],
-    is_routed: bool,
-    refuses: &'static [Unsupported],
-    handler: Handler,
+    handler: &'static dyn Handler,
 ) -> Endpoint {
     Endpoint {
         path,
         methods,
-        is_routed,
-        refuses,
+        is_routed: true,
+        refuses: &[],
         handler,
+    }
+}
+
+/// Defines an endpoint of this agent. It ignores `?dc`.
+const fn local(
+    path: &'static str,
+    methods: &'static [Method],
+    handler: &'static dyn Handler,
+) -> Endpoint {
+    Endpoint {
+        is_routed: false,
+        ..routed(path, methods, handler)
+    }
+}
+
+impl Endpoint {
+    const fn refusing(self, refuses: &'static [Unsupported]) -> Self {
+        Self { refuses, ..self }
     }
 }

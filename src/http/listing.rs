@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::endpoint::Context;
 use super::filter::{Filter, FilterError};
 use super::node::{Consistency, Found, Read};
-use super::reply::{Refusal, Reply};
+use super::reply::{HandlerResult, Refusal, Reply};
 use super::request::ApiRequest;
 use crate::state::{Answer, Query};
 use crate::types::Coordinate;
@@ -23,11 +23,7 @@ pub(super) struct Freshness {
 
 impl Freshness {
     /// Builds a JSON reply with this metadata in its headers.
-    pub(super) fn reply<T: Serialize>(
-        self,
-        request: &ApiRequest,
-        body: &T,
-    ) -> Result<Reply, Refusal> {
+    pub(super) fn reply<T: Serialize>(self, request: &ApiRequest, body: &T) -> HandlerResult {
         let reply = Reply::json(&request.params, body)?;
         let reply = reply.with_freshness(&self.found, self.consistency);
         Ok(match self.cached {
@@ -77,7 +73,7 @@ pub(super) async fn answer<T: Serialize>(
     request: &ApiRequest,
     query: Query,
     shape: impl FnOnce(Answer) -> Result<T, Refusal>,
-) -> Result<Reply, Refusal> {
+) -> HandlerResult {
     let (answer, found) = read(&context, request, query).await?;
     found.reply(request, &shape(answer)?)
 }
@@ -89,7 +85,7 @@ pub(super) async fn list<T: Serialize>(
     query: Query,
     node_of: fn(&T) -> &str,
     shape: impl FnOnce(Answer) -> Result<Vec<T>, Refusal>,
-) -> Result<Reply, Refusal> {
+) -> HandlerResult {
     let (answer, found) = read(&context, request, query).await?;
     let items = arrange(&context, request, shape(answer)?, node_of).await?;
     found.reply(request, &items)

@@ -35,6 +35,8 @@ const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effec
 const HEADERS_CAPACITY: usize = 12;
 const BODY_CAPACITY: usize = 512;
 
+pub(super) type HandlerResult = Result<Reply, Refusal>;
+
 /// An HTTP error response. `text` is the body, and `reason` is the `X-Consul-Reason` header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
@@ -191,7 +193,7 @@ impl From<LooseError> for Refusal {
 impl From<DefinitionError> for Refusal {
     fn from(error: DefinitionError) -> Self {
         match error {
-            DefinitionError::Shape(why) => Self::bad(format!("Request decode failed: {why}")),
+            DefinitionError::Shape(why) => Self::decode(&why),
             DefinitionError::Invalid(text) => Self::bad(text),
         }
     }
@@ -229,11 +231,14 @@ impl Reply {
 
     /// 404 with an empty body: there is no such object.
     pub(super) const fn nothing() -> Self {
+        Self::empty().with_status(StatusCode::NOT_FOUND)
+    }
+
+    fn with_body(content_type: HeaderValue, body: impl Into<Bytes>) -> Self {
         Self {
-            status: StatusCode::NOT_FOUND,
-            headers: Vec::new(),
-            body: Bytes::new(),
-            stream: None,
+            body: body.into(),
+            headers: vec![(CONTENT_TYPE, content_type)],
+            ..Self::empty()
         }
     }
 
@@ -250,11 +255,7 @@ impl Reply {
         };
         written
             .map_err(|error| Refusal::failed(format!("cannot serialise the response: {error}")))?;
-        Ok(Self {
-            body: body.into(),
-            headers: vec![(CONTENT_TYPE, JSON)],
-            ..Self::empty()
-        })
+        Ok(Self::with_body(JSON, body))
     }
 
     /// 200 with a body that is sent as it is produced.
@@ -279,47 +280,25 @@ impl Reply {
         self
     }
 
-    /// 200 with the lines as plain text.
-    pub(super) fn lines(lines: &[String]) -> Self {
-        Self {
-            body: Bytes::from(lines.join("\n")),
-            headers: vec![(CONTENT_TYPE, TEXT)],
-            ..Self::empty()
-        }
-    }
-
     /// 200 with plain text.
-    pub(super) fn text(text: &'static str) -> Self {
-        Self {
-            body: Bytes::from_static(text.as_bytes()),
-            headers: vec![(CONTENT_TYPE, TEXT)],
-            ..Self::empty()
-        }
+    pub(super) fn text(text: impl Into<Bytes>) -> Self {
+        Self::with_body(TEXT, text)
     }
 
     /// The response to a health probe: 200 if the probe passes, otherwise 503. The body is the
     /// reason in both cases.
     pub(super) fn probe(passes: bool, reason: String) -> Self {
-        Self {
-            status: if passes {
-                StatusCode::OK
-            } else {
-                StatusCode::SERVICE_UNAVAILABLE
-            },
-            body: reason.into(),
-            stream: None,
-            headers: vec![(CONTENT_TYPE, TEXT)],
-        }
+        Self::text(reason).with_status(if passes {
+            StatusCode::OK
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        })
     }
 
     /// 200 in Prometheus' text format.
     pub(super) fn prometheus(text: String) -> Self {
         let form = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-        Self {
-            body: text.into(),
-            headers: vec![(CONTENT_TYPE, form)],
-            ..Self::empty()
-        }
+        Self::with_body(form, text)
     }
 
     /// 200 with a raw KV value. The headers stop browsers from executing it as HTML or script.
@@ -349,8 +328,7 @@ impl Reply {
 
     /// Adds `X-Consul-Index` for endpoints whose index is not a raft index.
     pub(super) fn with_index(mut self, index: u64) -> Self {
-        let name = HeaderName::from_static("x-consul-index");
-        self.headers.push((name, index.max(1).into()));
+        self.headers.push((X_CONSUL_INDEX, index.max(1).into()));
         self
     }
 

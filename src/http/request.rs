@@ -246,6 +246,14 @@ impl ApiRequest {
         }
     }
 
+    /// The path after the endpoint's prefix. If it is empty, fails with 400 "Missing `what`".
+    pub(super) fn require_rest(&self, what: &str) -> Result<&str, Refusal> {
+        if self.rest.is_empty() {
+            return Err(Refusal::bad(format!("Missing {what}")));
+        }
+        Ok(&self.rest)
+    }
+
     /// Returns the raw body. The handler must enforce its own size and time limits.
     pub(super) fn into_body(self) -> Body {
         self.body

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -257,12 +257,13 @@ struct Clients {
 }
 
 impl Clients {
+    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Counts a connection, unless the address has reached its limit; 0 is no limit.
     fn try_acquire(clients: &Arc<Self>, client: IpAddr, max: usize) -> Option<ClientPermit> {
-        let mut counts = clients
-            .counts
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut counts = clients.lock();
         let count = counts.entry(client).or_default();
         if max > 0 && *count >= max {
             return None;
@@ -284,11 +285,7 @@ struct ClientPermit {
 
 impl Drop for ClientPermit {
     fn drop(&mut self) {
-        let mut counts = self
-            .clients
-            .counts
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.clients.lock();
         if let Some(count) = counts.get_mut(&self.client) {
             *count = count.saturating_sub(1);
             if *count == 0 {

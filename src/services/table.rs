@@ -293,12 +293,7 @@ impl Table {
 
     /// Schedules a wake-up for `at`, unless an earlier one is already scheduled.
     pub(super) fn wake_at(&mut self, at: Option<Instant>) {
-        if let Some(at) = at {
-            self.next_deadline = Some(
-                self.next_deadline
-                    .map_or(at, |next_deadline| next_deadline.min(at)),
-            );
-        }
+        self.next_deadline = self.next_deadline.into_iter().chain(at).min();
     }
 
     /// All checks, as catalogue entries.

@@ -131,10 +131,7 @@ impl Got {
         if status == StatusCode::OK {
             return Ok(self);
         }
-        Err(ClientError::Status {
-            status: status.as_u16(),
-            body: String::from_utf8_lossy(&self.body).trim_end().to_owned(),
-        })
+        Err(status_error(status, &self.body))
     }
 }
 
@@ -178,21 +175,18 @@ impl Client {
         } else {
             plain_http().map_err(|error| failed(error.to_string()))?
         };
-        let builder = reqwest::Client::builder()
+        let mut builder = reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
         // As in Go's client, connections within the machine never use a proxy.
-        let builder = if is_loopback(&base) {
-            builder.no_proxy()
-        } else {
-            builder
-        };
-        let builder = match &socket {
-            Some(path) => builder.unix_socket(path.as_path()),
-            None => builder,
-        };
+        if is_loopback(&base) {
+            builder = builder.no_proxy();
+        }
+        if let Some(path) = &socket {
+            builder = builder.unix_socket(path.as_path());
+        }
         let http = builder.build();
         let http = http.map_err(|error| failed(innermost(&error, None)))?;
         Ok(Self {
@@ -403,6 +397,13 @@ impl Client {
     /// response or connection error.
     async fn ping(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
+    }
+}
+
+fn status_error(status: StatusCode, body: &[u8]) -> ClientError {
+    ClientError::Status {
+        status: status.as_u16(),
+        body: String::from_utf8_lossy(body).trim_end().to_owned(),
     }
 }
 

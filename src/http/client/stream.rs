@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use reqwest::{Method, Response, StatusCode};
 
-use super::{Client, ClientError, innermost, read};
+use super::{Client, ClientError, innermost, read, status_error};
 
 /// Stands in for "no timeout": reqwest lets a request override the client's timeout, but not remove
 /// it.
@@ -40,9 +40,6 @@ impl Client {
             return Ok(Download(answer));
         }
         let body = read(answer).await.unwrap_or_else(Bytes::from);
-        Err(ClientError::Status {
-            status: status.as_u16(),
-            body: String::from_utf8_lossy(&body).trim_end().to_owned(),
-        })
+        Err(status_error(status, &body))
     }
 }

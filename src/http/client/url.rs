@@ -1,5 +1,6 @@
 //! Builds request URLs from agent addresses and KV keys.
 
+use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -74,14 +75,7 @@ pub(in crate::http) fn encode_path(path: &str) -> String {
         if is_plain {
             encoded.push(char::from(byte));
         } else {
-            let digits = [byte >> 4, byte & 0xf].map(|digit| char::from_digit(digit.into(), 16));
-            encoded.push('%');
-            encoded.extend(
-                digits
-                    .into_iter()
-                    .flatten()
-                    .map(|digit| digit.to_ascii_uppercase()),
-            );
+            let _infallible = write!(encoded, "%{byte:02X}");
         }
     }
     encoded

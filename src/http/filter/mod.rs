@@ -37,55 +37,31 @@ const GROUPS_MAX: usize = 32;
 /// Why an expression is invalid, or does not fit the objects that it is applied to.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FilterError {
-    /// The expression is too long.
     #[error("an expression has at most {BYTES_MAX} bytes, this one has {0}")]
     Long(usize),
-    /// The expression is nested too deeply.
     #[error("parentheses and `not` are nested more than {DEPTH_MAX} deep")]
     Deep,
-    /// The expression has too many regular expressions.
     #[error("`matches` is used {0} times, at most {PATTERNS_MAX} are allowed")]
     Patterns(usize),
-    /// A syntax error.
     #[error("expected {expected}, found {found}")]
     Unexpected {
-        /// What the parser expected.
         expected: &'static str,
-        /// What the parser found instead.
         found: String,
     },
-    /// A string literal has no closing quote.
     #[error("unterminated quoted string")]
     Open,
-    /// A regular expression is invalid.
     #[error("regular expression {pattern:?}: {why}")]
-    Pattern {
-        /// The regular expression as given.
-        pattern: String,
-        /// Why the pattern was rejected.
-        why: String,
-    },
-    /// There is no such field.
+    Pattern { pattern: String, why: String },
     #[error("Selector {0:?} is not valid")]
     Selector(String),
-    /// The operator cannot be applied to the field.
     #[error("{operator} has no meaning for {selector:?}, which is {kind}")]
     Kind {
-        /// The field.
         selector: String,
-        /// The operator.
         operator: &'static str,
-        /// The type of the field.
         kind: &'static str,
     },
-    /// A numeric field is compared with a value that is not a number.
     #[error("{selector:?} is a number, and {value:?} is not")]
-    Number {
-        /// The field.
-        selector: String,
-        /// The value that is not a number.
-        value: String,
-    },
+    Number { selector: String, value: String },
 }
 
 /// A parsed expression.

@@ -69,56 +69,36 @@ impl Parser {
     /// Parses one comparison, such as `Name == web` or `primary in Tags`.
     fn matching(&mut self) -> Result<Match, FilterError> {
         let first = self.tokens.next();
-        let selector = match &first {
+        let mut selector = match &first {
             Some(Token::Bare(_) | Token::Quoted(_)) => self.selector(first.clone())?,
             other => return Err(unexpected("a selector", other.as_ref())),
         };
-        if self.tokens.next_if_eq(&Token::Equal).is_some() {
-            return self.valued(selector, Test::Equals, false);
-        }
-        if self.tokens.next_if_eq(&Token::NotEqual).is_some() {
-            return self.valued(selector, Test::Equals, true);
-        }
-        if self.take_keyword("is") {
+        let (test, is_negated) = if self.tokens.next_if_eq(&Token::Equal).is_some() {
+            (Test::Equals(self.value()?), false)
+        } else if self.tokens.next_if_eq(&Token::NotEqual).is_some() {
+            (Test::Equals(self.value()?), true)
+        } else if self.take_keyword("is") {
             let is_negated = self.take_keyword("not");
             self.expect_keyword("empty")?;
-            return Ok(Match {
-                selector,
-                test: Test::IsEmpty,
-                is_negated,
-            });
-        }
-        let is_negated = self.take_keyword("not");
-        if self.take_keyword("contains") {
-            return self.valued(selector, Test::Contains, is_negated);
-        }
-        if self.take_keyword("matches") {
-            let test = Test::Matches(self.pattern()?);
-            return Ok(Match {
-                selector,
-                test,
-                is_negated,
-            });
-        }
-        self.expect_keyword("in")?;
-        let field = self.tokens.next();
-        let test = Test::Contains(text_of(first)?);
-        Ok(Match {
-            selector: self.selector(field)?,
-            test,
-            is_negated,
-        })
-    }
-
-    fn valued(
-        &mut self,
-        selector: Vec<String>,
-        test: fn(String) -> Test,
-        is_negated: bool,
-    ) -> Result<Match, FilterError> {
+            (Test::IsEmpty, is_negated)
+        } else {
+            let is_negated = self.take_keyword("not");
+            let test = if self.take_keyword("contains") {
+                Test::Contains(self.value()?)
+            } else if self.take_keyword("matches") {
+                Test::Matches(self.pattern()?)
+            } else {
+                // In `value in Field`, the first token was the value and the selector comes last.
+                self.expect_keyword("in")?;
+                let field = self.tokens.next();
+                selector = self.selector(field)?;
+                Test::Contains(text_of(first)?)
+            };
+            (test, is_negated)
+        };
         Ok(Match {
             selector,
-            test: test(self.value()?),
+            test,
             is_negated,
         })
     }

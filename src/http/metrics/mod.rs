@@ -94,38 +94,19 @@ impl Gauge {
 /// alerts can refer to reasons that have never occurred.
 fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
-    let mut all: Vec<Gauge> = Reason::ALL
-        .iter()
-        .map(|reason| Gauge {
-            labels: [("code", reason.code().to_owned())].into(),
-            ..gauge(
-                "why",
-                flag(*reason == report.said.reason),
-                "1 for the reason code that holds",
-            )
-        })
-        .collect();
+    let reasons = Reason::ALL.iter().map(|reason| {
+        let value = flag(*reason == report.said.reason);
+        gauge("why", value, "1 for the reason code that holds").with("code", reason.code())
+    });
+    let mut all: Vec<Gauge> = reasons.collect();
     let held = report.held.as_secs_f64();
-    all.push(gauge(
-        "why_seconds",
-        held,
-        "Seconds that the reason code has held",
-    ));
-    all.push(gauge(
-        "live",
-        flag(report.is_live),
-        "1 if the main loop is running",
-    ));
-    all.push(gauge(
-        "ready",
-        flag(report.is_ready()),
-        "1 if the agent serves requests",
-    ));
-    all.push(gauge(
-        "formed",
-        flag(report.is_formed),
-        "1 if the agent is in a cluster",
-    ));
+    let [live, ready, formed] = [report.is_live, report.is_ready(), report.is_formed].map(flag);
+    all.extend([
+        gauge("why_seconds", held, "Seconds that the reason code has held"),
+        gauge("live", live, "1 if the main loop is running"),
+        gauge("ready", ready, "1 if the agent serves requests"),
+        gauge("formed", formed, "1 if the agent is in a cluster"),
+    ]);
     for (group, values) in stats
         .iter()
         .filter(|(group, _)| GROUPS.contains(&group.as_str()))

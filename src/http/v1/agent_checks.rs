@@ -4,174 +4,117 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 
-use super::agent_services::sync;
+use super::agent_services::reply_after_sync;
 use crate::definition::CheckDefinition;
 use crate::http::catalog_shape::CheckJson;
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::services_shape::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
 use crate::state::CheckEntry;
 use crate::types::{Health, Service};
 
 /// Lists this agent's checks, keyed by id.
-pub(in crate::http) fn checks(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let checks = context.services()?.checks();
-        let shown = checks.iter().map(CheckJson::from).collect();
-        let kept = listing::apply_filter(&context, &request, shown).await?;
-        let by_id = kept
-            .into_iter()
-            .map(|check| (check.check_id.clone(), check));
-        Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
-    }
-    .boxed()
+pub(in crate::http) async fn checks(context: Context, request: ApiRequest) -> HandlerResult {
+    let checks = context.services()?.checks();
+    let shown = checks.iter().map(CheckJson::from).collect();
+    let kept = listing::apply_filter(&context, &request, shown).await?;
+    let by_id = kept
+        .into_iter()
+        .map(|check| (check.check_id.clone(), check));
+    Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
 }
 
 /// Registers the check in the body.
-pub(in crate::http) fn register(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let check = CheckDefinition::read(request.into_object().await?)?;
-        let services = context.services()?;
-        services.register_check(check).await?;
-        sync(services).await;
-        Ok(Reply::empty())
-    }
-    .boxed()
+pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+    let check = CheckDefinition::read(request.into_object().await?)?;
+    let services = context.services()?;
+    services.register_check(check).await?;
+    Ok(reply_after_sync(services).await)
 }
 
 /// Removes the check in the path.
-pub(in crate::http) fn deregister(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let services = context.services()?;
-        services.deregister_check(&request.rest).await?;
-        sync(services).await;
-        Ok(Reply::empty())
-    }
-    .boxed()
+pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
+    let services = context.services()?;
+    services.deregister_check(&request.rest).await?;
+    Ok(reply_after_sync(services).await)
 }
 
 /// Sets the check named in the URL path to passing.
-pub(in crate::http) fn pass(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    note(context, request, Health::Passing)
+pub(in crate::http) async fn pass(context: Context, request: ApiRequest) -> HandlerResult {
+    note(context, request, Health::Passing).await
 }
 
 /// Sets the check named in the URL path to warning.
-pub(in crate::http) fn warn(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    note(context, request, Health::Warning)
+pub(in crate::http) async fn warn(context: Context, request: ApiRequest) -> HandlerResult {
+    note(context, request, Health::Warning).await
 }
 
 /// Sets the check named in the URL path to critical.
-pub(in crate::http) fn fail(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    note(context, request, Health::Critical)
+pub(in crate::http) async fn fail(context: Context, request: ApiRequest) -> HandlerResult {
+    note(context, request, Health::Critical).await
 }
 
-fn note(
-    context: Context,
-    request: ApiRequest,
-    status: Health,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let note = request.params.value("note").unwrap_or_default();
-        speak(&context, &request.rest, status, note).await
-    }
-    .boxed()
+async fn note(context: Context, request: ApiRequest, status: Health) -> HandlerResult {
+    let note = request.params.value("note").unwrap_or_default();
+    speak(&context, &request.rest, status, note).await
 }
 
 /// Sets the check named in the URL path to the health state given in the request body.
-pub(in crate::http) fn update(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let id = request.rest.clone();
-        let mut body = request.into_object().await?;
-        let status = body.text("Status")?;
-        let status = status
-            .parse()
-            .map_err(|_other| Refusal::bad(format!("Invalid check status: '{status}'")))?;
-        let output = body.text("Output")?;
-        speak(&context, &id, status, &output).await
-    }
-    .boxed()
+pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
+    let id = request.rest.clone();
+    let mut body = request.into_object().await?;
+    let status = body.text("Status")?;
+    let status = status
+        .parse()
+        .map_err(|_other| Refusal::bad(format!("Invalid check status: '{status}'")))?;
+    let output = body.text("Output")?;
+    speak(&context, &id, status, &output).await
 }
 
 /// Sets the state of a TTL check. If the update must reach the catalogue immediately, for example
 /// because the state changed, also waits for that write.
-async fn speak(context: &Context, id: &str, status: Health, text: &str) -> Result<Reply, Refusal> {
+async fn speak(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
     if services.speak(id, status, text).await? {
-        sync(services).await;
+        return Ok(reply_after_sync(services).await);
     }
     Ok(Reply::empty())
 }
 
 /// Returns the health of the local service whose id is given in the URL path.
-pub(in crate::http) fn health_by_id(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        if request.rest.is_empty() {
-            return Err(Refusal::bad("Missing serviceID"));
-        }
-        let Some(service) = context.services()?.service(&request.rest) else {
-            let text = format!("ServiceId {} not found", request.rest);
-            let nothing = ServiceHealthJson::<CheckJson>::nothing();
-            return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
-        };
-        let checks = context.services()?.checks();
-        let (aggregated, health) = health(&context, &service, &checks);
-        answer(&request, aggregated.as_str(), status(aggregated), &health)
-    }
-    .boxed()
+pub(in crate::http) async fn health_by_id(context: Context, request: ApiRequest) -> HandlerResult {
+    request.require_rest("serviceID")?;
+    let Some(service) = context.services()?.service(&request.rest) else {
+        let text = format!("ServiceId {} not found", request.rest);
+        let nothing = ServiceHealthJson::<CheckJson>::nothing();
+        return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
+    };
+    let checks = context.services()?.checks();
+    let (aggregated, health) = health(&context, &service, &checks);
+    answer(&request, aggregated.as_str(), status(aggregated), &health)
 }
 
 /// Returns the health of the local instances of the service named in the URL path. The least
 /// healthy instance determines the status code.
-pub(in crate::http) fn health_by_name(
+pub(in crate::http) async fn health_by_name(
     context: Context,
     request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        if request.rest.is_empty() {
-            return Err(Refusal::bad("Missing service Name"));
-        }
-        let services = context.services()?.services();
-        let named = services.values().filter(|it| it.name == request.rest);
-        let checks = context.services()?.checks();
-        let all = named.map(|service| health(&context, service, &checks));
-        let (statuses, all): (Vec<AggregatedStatus>, Vec<_>) = all.unzip();
-        if let Some(worst) = statuses.into_iter().max() {
-            answer(&request, worst.as_str(), status(worst), &all)
-        } else {
-            let text = format!("ServiceName {} Not Found", request.rest);
-            answer(&request, &text, StatusCode::NOT_FOUND, &all)
-        }
+) -> HandlerResult {
+    request.require_rest("service Name")?;
+    let services = context.services()?.services();
+    let named = services.values().filter(|it| it.name == request.rest);
+    let checks = context.services()?.checks();
+    let all = named.map(|service| health(&context, service, &checks));
+    let (statuses, all): (Vec<AggregatedStatus>, Vec<_>) = all.unzip();
+    if let Some(worst) = statuses.into_iter().max() {
+        answer(&request, worst.as_str(), status(worst), &all)
+    } else {
+        let text = format!("ServiceName {} Not Found", request.rest);
+        answer(&request, &text, StatusCode::NOT_FOUND, &all)
     }
-    .boxed()
 }
 
 /// The health of a service, with its checks and those of the node.
@@ -213,12 +156,12 @@ fn answer<T: serde::Serialize>(
     aggregated: &str,
     status: StatusCode,
     health: &T,
-) -> Result<Reply, Refusal> {
+) -> HandlerResult {
     let accepts = request.accept.as_deref();
     let is_text = accepts.is_some_and(|accepts| accepts.starts_with("text/plain"))
         || request.params.value("format") == Some("text");
     let reply = if is_text {
-        Reply::lines(&[aggregated.to_owned()])
+        Reply::text(aggregated.to_owned())
     } else {
         Reply::json(&request.params, health)?
     };

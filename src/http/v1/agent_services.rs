@@ -2,138 +2,97 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use tracing::error;
 
 use crate::config::parse_switch;
 use crate::definition::ServiceDefinition;
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::{ApiRequest, Params};
 use crate::http::services_shape::AgentServiceJson;
 use crate::services::Services;
 use crate::state::Query;
 
 /// All services by id.
-pub(in crate::http) fn services(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let datacenter = context.own.datacenter.clone();
-        let services = context.services()?.services();
-        let services = services.values();
-        let shown = services.map(|service| AgentServiceJson::new(service, datacenter.as_str()));
-        let kept = listing::apply_filter(&context, &request, shown.collect()).await?;
-        let by_id = kept
-            .into_iter()
-            .map(|service| (service.id.clone(), service));
-        Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
-    }
-    .boxed()
+pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
+    let datacenter = context.own.datacenter.clone();
+    let services = context.services()?.services();
+    let services = services.values();
+    let shown = services.map(|service| AgentServiceJson::new(service, datacenter.as_str()));
+    let kept = listing::apply_filter(&context, &request, shown.collect()).await?;
+    let by_id = kept
+        .into_iter()
+        .map(|service| (service.id.clone(), service));
+    Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
 }
 
 /// Returns one service. With `?hash`, blocks until the service's content hash differs from that
 /// value.
-pub(in crate::http) fn service(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let datacenter = context.own.datacenter.clone();
-        let services = context.services()?;
-        let known = request.params.non_empty("hash").map(str::to_owned);
-        let look = || {
-            let service = services.service(&request.rest)?;
-            Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
+pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
+    let datacenter = context.own.datacenter.clone();
+    let services = context.services()?;
+    let known = request.params.non_empty("hash").map(str::to_owned);
+    let look = || {
+        let service = services.service(&request.rest)?;
+        Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
+    };
+    if let Some(known) = known {
+        let wait = request.params.read(Query::Events, request.random)?.wait;
+        let mut changes = services.changes();
+        let other = async {
+            while look().is_some_and(|(_, hash)| hash == known) && changes.changed().await.is_ok() {
+            }
         };
-        if let Some(known) = known {
-            let wait = request.params.read(Query::Events, request.random)?.wait;
-            let mut changes = services.changes();
-            let other = async {
-                while look().is_some_and(|(_, hash)| hash == known)
-                    && changes.changed().await.is_ok()
-                {}
-            };
-            // On timeout, respond with the unchanged service.
-            let waiting = tokio::time::timeout(wait, other);
-            drop(context.unless_stopping(waiting).await?);
-        }
-        let Some((service, hash)) = look() else {
-            return Err(Refusal::not_found(format!(
-                "unknown service ID: {}",
-                request.rest
-            )));
-        };
-        Ok(Reply::json(&request.params, &service)?.with_content_hash(&hash))
+        // On timeout, respond with the unchanged service.
+        let waiting = tokio::time::timeout(wait, other);
+        drop(context.unless_stopping(waiting).await?);
     }
-    .boxed()
+    let Some((service, hash)) = look() else {
+        return Err(Refusal::not_found(format!(
+            "unknown service ID: {}",
+            request.rest
+        )));
+    };
+    Ok(Reply::json(&request.params, &service)?.with_content_hash(&hash))
 }
 
 /// Registers the service in the body.
-pub(in crate::http) fn register(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let replaces = request.params.value("replace-existing-checks");
-        let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
-        let definition = ServiceDefinition::read(request.into_object().await?)?;
-        if definition.wants_sidecar {
-            let text = "Invalid SidecarService: there is no service mesh; register without it";
-            return Err(Refusal::bad(text));
-        }
-        let services = context.services()?;
-        services.register(definition, replaces).await?;
-        sync(services).await;
-        Ok(Reply::empty())
+pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+    let replaces = request.params.value("replace-existing-checks");
+    let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
+    let definition = ServiceDefinition::read(request.into_object().await?)?;
+    if definition.wants_sidecar {
+        let text = "Invalid SidecarService: there is no service mesh; register without it";
+        return Err(Refusal::bad(text));
     }
-    .boxed()
+    let services = context.services()?;
+    services.register(definition, replaces).await?;
+    Ok(reply_after_sync(services).await)
 }
 
 /// Removes the service in the path.
-pub(in crate::http) fn deregister(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let services = context.services()?;
-        services.deregister(&request.rest).await?;
-        sync(services).await;
-        Ok(Reply::empty())
-    }
-    .boxed()
+pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
+    let services = context.services()?;
+    services.deregister(&request.rest).await?;
+    Ok(reply_after_sync(services).await)
 }
 
 /// Starts or ends the maintenance mode of the service named in the URL path.
-pub(in crate::http) fn maintenance(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        if request.rest.is_empty() {
-            return Err(Refusal::bad("Missing service ID"));
-        }
-        maintain(&context, Some(&request.rest), &request.params).await
-    }
-    .boxed()
+pub(in crate::http) async fn maintenance(context: Context, request: ApiRequest) -> HandlerResult {
+    request.require_rest("service ID")?;
+    maintain(&context, Some(&request.rest), &request.params).await
 }
 
 /// Starts or ends the maintenance mode of the node.
-pub(in crate::http) fn node_maintenance(
+pub(in crate::http) async fn node_maintenance(
     context: Context,
     request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move { maintain(&context, None, &request.params).await }.boxed()
+) -> HandlerResult {
+    maintain(&context, None, &request.params).await
 }
 
-async fn maintain(
-    context: &Context,
-    service: Option<&str>,
-    params: &Params,
-) -> Result<Reply, Refusal> {
+async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> HandlerResult {
     let enable = params.value("enable");
     let enable = enable.ok_or_else(|| Refusal::bad("Missing value for enable"))?;
     let is_on = parse_switch(enable)
@@ -141,14 +100,14 @@ async fn maintain(
     let reason = params.value("reason").unwrap_or_default();
     let services = context.services()?;
     services.maintain(service, is_on, reason).await?;
-    sync(services).await;
-    Ok(Reply::empty())
+    Ok(reply_after_sync(services).await)
 }
 
 /// Waits until changes to this agent's services and checks reach the catalogue. An error is not
 /// reported to the client, because the agent will retry the write.
-pub(super) async fn sync(services: &Services) {
+pub(super) async fn reply_after_sync(services: &Services) -> Reply {
     if let Err(error) = services.synced().await {
         error!(target: "agent.http", %error, "failed to sync changes");
     }
+    Reply::empty()
 }

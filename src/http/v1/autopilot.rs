@@ -1,31 +1,23 @@
 //! `/v1/operator/autopilot/`: settings and server health.
 
 use axum::http::{Method, StatusCode};
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 
 use crate::http::autopilot_shape::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::{ApiRequest, BodyLimit};
 use crate::state::{Answer, Applied, Command, Query};
 
 /// Returns or changes the settings.
-pub(in crate::http) fn configuration(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        if request.method == Method::PUT {
-            change(context, request).await
-        } else {
-            show(context, request).await
-        }
+pub(in crate::http) async fn configuration(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.method == Method::PUT {
+        change(context, request).await
+    } else {
+        show(context, request).await
     }
-    .boxed()
 }
 
-async fn show(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+async fn show(context: Context, request: ApiRequest) -> HandlerResult {
     let read = request.params.read(Query::Autopilot, request.random)?;
     let consistency = read.consistency;
     let found = context.read(read).await?;
@@ -39,7 +31,7 @@ async fn show(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
     }
 }
 
-async fn change(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+async fn change(context: Context, request: ApiRequest) -> HandlerResult {
     let cas = match request.params.value("cas") {
         Some(text) => Some(text.parse().map_err(|error| {
             Refusal::bad(format!("Error parsing cas value: {text:?}: {error}"))
@@ -60,30 +52,18 @@ async fn change(context: Context, request: ApiRequest) -> Result<Reply, Refusal>
 
 /// Returns the health of all servers. The HTTP status is 200 if all are healthy and otherwise 429,
 /// so that a load balancer can act on it.
-pub(in crate::http) fn health(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let health = HealthJson::from(context.node.autopilot().await?);
-        let reply = Reply::json(&request.params, &health)?;
-        if health.healthy {
-            Ok(reply)
-        } else {
-            Ok(reply.with_status(StatusCode::TOO_MANY_REQUESTS))
-        }
+pub(in crate::http) async fn health(context: Context, request: ApiRequest) -> HandlerResult {
+    let health = HealthJson::from(context.node.autopilot().await?);
+    let reply = Reply::json(&request.params, &health)?;
+    if health.healthy {
+        Ok(reply)
+    } else {
+        Ok(reply.with_status(StatusCode::TOO_MANY_REQUESTS))
     }
-    .boxed()
 }
 
 /// Server health with the ids of the leader and the voters.
-pub(in crate::http) fn state(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let report = context.node.autopilot().await?;
-        Reply::json(&request.params, &AutopilotStateJson::from(report))
-    }
-    .boxed()
+pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
+    let report = context.node.autopilot().await?;
+    Reply::json(&request.params, &AutopilotStateJson::from(report))
 }

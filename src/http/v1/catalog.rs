@@ -2,67 +2,53 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-
 use crate::http::catalog_body::registration;
 use crate::http::catalog_shape::{
     CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson,
 };
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Applied, CatalogNode, Command, Deregistration, Instance, Query};
 
-type Served = BoxFuture<'static, Result<Reply, Refusal>>;
-
 /// Lists the datacenters. The result always contains only the local datacenter.
-pub(in crate::http) fn datacenters(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let own = context.own.datacenter.clone();
-        Reply::json(&request.params, &[own.as_str()])
-    }
-    .boxed()
+pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
+    let own = context.own.datacenter.clone();
+    Reply::json(&request.params, &[own.as_str()])
 }
 
 /// Registers a node in the catalogue, along with any service and checks in the request.
-pub(in crate::http) fn register(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let params = request.params.clone();
-        let own = context.own.datacenter.clone();
-        let registration = registration(request.into_object().await?, own.as_str())?;
-        if registration.node.datacenter != own.as_str() {
-            return Err(Refusal::failed("No path to datacenter"));
-        }
-        write(&context, Command::Register(vec![registration])).await?;
-        Reply::json(&params, &true)
+pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = request.params.clone();
+    let own = context.own.datacenter.clone();
+    let registration = registration(request.into_object().await?, own.as_str())?;
+    if registration.node.datacenter != own.as_str() {
+        return Err(Refusal::failed("No path to datacenter"));
     }
-    .boxed()
+    write(&context, Command::Register(vec![registration])).await?;
+    Reply::json(&params, &true)
 }
 
 /// Removes a node, or one of its services or checks.
-pub(in crate::http) fn deregister(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let params = request.params.clone();
-        let mut body = request.into_object().await?;
-        let named = |text: String| Some(text).filter(|text| !text.is_empty());
-        let own = context.own.datacenter.clone();
-        if named(body.text("Datacenter")?).is_some_and(|name| name != own.as_str()) {
-            return Err(Refusal::failed("No path to datacenter"));
-        }
-        let what = Deregistration {
-            node: body.text("Node")?,
-            service_id: named(body.text("ServiceID")?),
-            check_id: named(body.text("CheckID")?),
-        };
-        if what.node.is_empty() {
-            return Err(Refusal::failed("Must provide node"));
-        }
-        write(&context, Command::Deregister(what)).await?;
-        Reply::json(&params, &true)
+pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = request.params.clone();
+    let mut body = request.into_object().await?;
+    let named = |text: String| Some(text).filter(|text| !text.is_empty());
+    let own = context.own.datacenter.clone();
+    if named(body.text("Datacenter")?).is_some_and(|name| name != own.as_str()) {
+        return Err(Refusal::failed("No path to datacenter"));
     }
-    .boxed()
+    let what = Deregistration {
+        node: body.text("Node")?,
+        service_id: named(body.text("ServiceID")?),
+        check_id: named(body.text("CheckID")?),
+    };
+    if what.node.is_empty() {
+        return Err(Refusal::failed("Must provide node"));
+    }
+    write(&context, Command::Deregister(what)).await?;
+    Reply::json(&params, &true)
 }
 
 /// Applies a command through raft. Returns an error if the state machine rejects it.
@@ -74,26 +60,23 @@ pub(in crate::http) async fn write(context: &Context, command: Command) -> Resul
 }
 
 /// The nodes, sorted by name.
-pub(in crate::http) fn nodes(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let meta = request.params.node_meta();
-        let shape = |answer| match answer {
-            Answer::CatalogNodes(nodes) => {
-                let nodes = nodes.iter().filter(|node| has_meta(node, &meta));
-                Ok(nodes.map(CatalogNodeJson::from).collect())
-            }
-            _ => Err(Refusal::mismatch()),
-        };
-        listing::list(
-            context,
-            &request,
-            Query::CatalogNodes,
-            |node| &node.node,
-            shape,
-        )
-        .await
-    }
-    .boxed()
+pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
+    let meta = request.params.node_meta();
+    let shape = |answer| match answer {
+        Answer::CatalogNodes(nodes) => {
+            let nodes = nodes.iter().filter(|node| has_meta(node, &meta));
+            Ok(nodes.map(CatalogNodeJson::from).collect())
+        }
+        _ => Err(Refusal::mismatch()),
+    };
+    listing::list(
+        context,
+        &request,
+        Query::CatalogNodes,
+        |node| &node.node,
+        shape,
+    )
+    .await
 }
 
 /// Whether a node has all the given metadata pairs.
@@ -104,29 +87,26 @@ pub(in crate::http) fn has_meta(node: &CatalogNode, wanted: &[(String, String)])
 }
 
 /// The names of all services with the tags of their instances.
-pub(in crate::http) fn services(context: Context, request: ApiRequest) -> Served {
-    async move {
-        if request.params.non_empty("filter").is_some() {
-            return filtered_services(context, request).await;
-        }
-        let query = match request.params.node_meta() {
-            node_meta if node_meta.is_empty() => Query::ServiceNames,
-            node_meta => Query::Services { node_meta },
-        };
-        let shape = |answer| match answer {
-            Answer::Services(services) => {
-                let tags = services.into_iter().map(|one| (one.name, one.tags));
-                Ok(tags.collect::<BTreeMap<String, Vec<String>>>())
-            }
-            _ => Err(Refusal::mismatch()),
-        };
-        listing::answer(context, &request, query, shape).await
+pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.params.non_empty("filter").is_some() {
+        return filtered_services(context, request).await;
     }
-    .boxed()
+    let query = match request.params.node_meta() {
+        node_meta if node_meta.is_empty() => Query::ServiceNames,
+        node_meta => Query::Services { node_meta },
+    };
+    let shape = |answer| match answer {
+        Answer::Services(services) => {
+            let tags = services.into_iter().map(|one| (one.name, one.tags));
+            Ok(tags.collect::<BTreeMap<String, Vec<String>>>())
+        }
+        _ => Err(Refusal::mismatch()),
+    };
+    listing::answer(context, &request, query, shape).await
 }
 
 /// The names and tags of services, from only those instances that match `?filter`.
-async fn filtered_services(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+async fn filtered_services(context: Context, request: ApiRequest) -> HandlerResult {
     let read = request
         .params
         .read(Query::Instances { service: None }, request.random)?;
@@ -150,19 +130,16 @@ async fn filtered_services(context: Context, request: ApiRequest) -> Result<Repl
 }
 
 /// The instances of a service.
-pub(in crate::http) fn service(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let (query, wanted) = instances(&request)?;
-        let shape = |answer| match answer {
-            Answer::Instances(instances) => {
-                let instances = instances.iter().filter(|one| wanted.takes(one));
-                Ok(instances.map(ServiceNodeJson::from).collect())
-            }
-            _ => Err(Refusal::mismatch()),
-        };
-        listing::list(context, &request, query, |one| &one.node, shape).await
-    }
-    .boxed()
+pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
+    let (query, wanted) = instances(&request)?;
+    let shape = |answer| match answer {
+        Answer::Instances(instances) => {
+            let instances = instances.iter().filter(|one| wanted.takes(one));
+            Ok(instances.map(ServiceNodeJson::from).collect())
+        }
+        _ => Err(Refusal::mismatch()),
+    };
+    listing::list(context, &request, query, |one| &one.node, shape).await
 }
 
 /// The `?tag` and `?node-meta` filters for service instances.
@@ -184,9 +161,7 @@ impl Wanted {
 
 /// Builds the query for the service named in the URL path, and the filters for its instances.
 pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Wanted), Refusal> {
-    if request.rest.is_empty() {
-        return Err(Refusal::bad("Missing service name"));
-    }
+    request.require_rest("service name")?;
     let tags = request.params.values("tag").filter(|tag| !tag.is_empty());
     let wanted = Wanted {
         tags: tags.map(str::to_owned).collect(),
@@ -199,44 +174,35 @@ pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Wanted)
 }
 
 /// Returns a node and its services, keyed by service id; null if the node does not exist.
-pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let query = node_query(&request)?;
-        let shape = |answer| match answer {
-            Answer::NodeItems(items) => Ok(items.as_ref().map(NodeServicesJson::from)),
-            _ => Err(Refusal::mismatch()),
-        };
-        if request.params.non_empty("filter").is_none() {
-            return listing::answer(context, &request, query, shape).await;
-        }
-        let (node, services, found) = services_of_node(&context, &request, query).await?;
-        let by_id = services.into_iter().map(|one| (one.id.clone(), one));
-        let services: BTreeMap<String, NodeServiceJson> = by_id.collect();
-        let shown = node.map(|node| NodeServicesJson {
-            node: Some(node),
-            services,
-        });
-        found.reply(&request, &shown)
+pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
+    let query = node_query(&request)?;
+    let shape = |answer| match answer {
+        Answer::NodeItems(items) => Ok(items.as_ref().map(NodeServicesJson::from)),
+        _ => Err(Refusal::mismatch()),
+    };
+    if request.params.non_empty("filter").is_none() {
+        return listing::answer(context, &request, query, shape).await;
     }
-    .boxed()
+    let (node, services, found) = services_of_node(&context, &request, query).await?;
+    let by_id = services.into_iter().map(|one| (one.id.clone(), one));
+    let services: BTreeMap<String, NodeServiceJson> = by_id.collect();
+    let shown = node.map(|node| NodeServicesJson {
+        node: Some(node),
+        services,
+    });
+    found.reply(&request, &shown)
 }
 
 /// A node with a list of its services.
-pub(in crate::http) fn node_services(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let query = node_query(&request)?;
-        let (node, services, found) = services_of_node(&context, &request, query).await?;
-        found.reply(&request, &NodeServicesJson { node, services })
-    }
-    .boxed()
+pub(in crate::http) async fn node_services(context: Context, request: ApiRequest) -> HandlerResult {
+    let query = node_query(&request)?;
+    let (node, services, found) = services_of_node(&context, &request, query).await?;
+    found.reply(&request, &NodeServicesJson { node, services })
 }
 
-fn node_query(request: &ApiRequest) -> Result<Query, Refusal> {
-    if request.rest.is_empty() {
-        return Err(Refusal::bad("Missing node name"));
-    }
+pub(super) fn node_query(request: &ApiRequest) -> Result<Query, Refusal> {
     Ok(Query::NodeItems {
-        node: request.rest.clone(),
+        node: request.require_rest("node name")?.to_owned(),
     })
 }
 

@@ -1,18 +1,14 @@
 //! `/v1/coordinate/`: network coordinates, from which round-trip times are estimated.
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::write;
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Command, Query};
 use crate::types::{Coordinate, MemberStatus, Real};
-
-type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
 /// How many dimensions Consul's coordinates have.
 const DIMENSIONS: usize = 8;
@@ -85,49 +81,42 @@ fn check_enabled(context: &Context) -> Result<(), Refusal> {
 
 /// Lists server coordinates by datacenter. Only the local datacenter exists, so LAN coordinates are
 /// returned in place of WAN coordinates.
-pub(in crate::http) fn datacenters(context: Context, request: ApiRequest) -> Served {
-    async move {
-        check_enabled(&context)?;
-        let stored = listing::coordinates(&context).await?;
-        let datacenter = context.own.datacenter.clone();
-        let members = context.node.members();
-        let servers = members
-            .iter()
-            .filter(|it| it.says.server().is_some() && it.status != MemberStatus::Left);
-        let coordinates = servers.map(|member| {
-            let name = member.says.name.to_string();
-            let found = stored.iter().find(|(node, _)| *node == name).cloned();
-            found
-                .unwrap_or_else(|| (name, Coordinate::initial()))
-                .into()
-        });
-        let coordinates: Vec<NodeCoordinateJson> = coordinates.collect();
-        let shown = serde_json::json!([{
-            "Datacenter": datacenter.as_str(),
-            "AreaID": "wan",
-            "Coordinates": coordinates,
-        }]);
-        Reply::json(&request.params, &shown)
-    }
-    .boxed()
+pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
+    check_enabled(&context)?;
+    let stored = listing::coordinates(&context).await?;
+    let datacenter = context.own.datacenter.clone();
+    let members = context.node.members();
+    let servers = members
+        .iter()
+        .filter(|it| it.says.server().is_some() && it.status != MemberStatus::Left);
+    let coordinates = servers.map(|member| {
+        let name = member.says.name.to_string();
+        let found = stored.iter().find(|(node, _)| *node == name).cloned();
+        found
+            .unwrap_or_else(|| (name, Coordinate::initial()))
+            .into()
+    });
+    let coordinates: Vec<NodeCoordinateJson> = coordinates.collect();
+    let shown = serde_json::json!([{
+        "Datacenter": datacenter.as_str(),
+        "AreaID": "wan",
+        "Coordinates": coordinates,
+    }]);
+    Reply::json(&request.params, &shown)
 }
 
 /// The coordinates of all nodes that have one.
-pub(in crate::http) fn nodes(context: Context, request: ApiRequest) -> Served {
-    list(context, request, None).boxed()
+pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
+    list(context, request, None).await
 }
 
 /// The coordinate of the node in the path; 404 if it has none.
-pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
+pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.rest.clone();
-    list(context, request, Some(node)).boxed()
+    list(context, request, Some(node)).await
 }
 
-async fn list(
-    context: Context,
-    request: ApiRequest,
-    node: Option<String>,
-) -> Result<Reply, Refusal> {
+async fn list(context: Context, request: ApiRequest, node: Option<String>) -> HandlerResult {
     check_enabled(&context)?;
     let is_one = node.is_some();
     let (answer, found) = listing::read(&context, &request, Query::Coordinates { node }).await?;
@@ -143,20 +132,17 @@ async fn list(
 }
 
 /// Writes the coordinate of a node.
-pub(in crate::http) fn update(context: Context, request: ApiRequest) -> Served {
-    async move {
-        check_enabled(&context)?;
-        let mut body = request.into_object().await?;
-        let node = body.text("Node")?;
-        let given = body.take("Coord").unwrap_or_default();
-        let given: CoordinateJson =
-            serde_json::from_value(given).map_err(|error| Refusal::decode(&error))?;
-        if given.vec.len() != DIMENSIONS {
-            return Err(Refusal::failed("incompatible coordinate dimensionality"));
-        }
-        let coordinate = Coordinate::from(&given);
-        write(&context, Command::SetCoordinates(vec![(node, coordinate)])).await?;
-        Ok(Reply::empty())
+pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
+    check_enabled(&context)?;
+    let mut body = request.into_object().await?;
+    let node = body.text("Node")?;
+    let given = body.take("Coord").unwrap_or_default();
+    let given: CoordinateJson =
+        serde_json::from_value(given).map_err(|error| Refusal::decode(&error))?;
+    if given.vec.len() != DIMENSIONS {
+        return Err(Refusal::failed("incompatible coordinate dimensionality"));
     }
-    .boxed()
+    let coordinate = Coordinate::from(&given);
+    write(&context, Command::SetCoordinates(vec![(node, coordinate)])).await?;
+    Ok(Reply::empty())
 }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use regex_lite::{Regex, RegexBuilder};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -14,7 +12,7 @@ use tokio::time::Instant;
 use super::catalog::write;
 use crate::http::endpoint::Context;
 use crate::http::node::Read;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::{ApiRequest, BodyLimit};
 use crate::state::{Answer, Command, Query, UserEvent};
 use crate::types::{EventId, Service};
@@ -59,87 +57,73 @@ impl EventJson {
 }
 
 /// Sends an event.
-pub(in crate::http) fn fire(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        if request.rest.is_empty() {
-            return Err(Refusal::bad("Missing name"));
-        }
-        let filter = |name: &str| request.params.value(name).unwrap_or_default().to_owned();
-        let mut event = UserEvent {
-            id: EventId::random(rand::random()),
-            name: request.rest.clone(),
-            payload: bytes::Bytes::new(),
-            node_filter: filter("node"),
-            service_filter: filter("service"),
-            tag_filter: filter("tag"),
-        };
-        if event.service_filter.is_empty() && !event.tag_filter.is_empty() {
-            return Err(Refusal::failed(
-                "Cannot provide tag filter without service filter",
-            ));
-        }
-        for name in ["node", "service", "tag"] {
-            pattern(&filter(name))
-                .map_err(|error| Refusal::failed(format!("Invalid {name} filter: {error}")))?;
-        }
-        let params = request.params.clone();
-        event.payload = request.into_bytes(BodyLimit::DEFAULT).await?;
-        if event.payload.len() > PAYLOAD_BYTES_MAX {
-            let len = event.payload.len();
-            return Err(Refusal::too_many(format!(
-                "The payload of an event has at most {PAYLOAD_BYTES_MAX} bytes, this one has {len}"
-            )));
-        }
-        write(&context, Command::FireEvent(event.clone())).await?;
-        Reply::json(&params, &EventJson::new(0, &event))
+pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> HandlerResult {
+    request.require_rest("name")?;
+    let filter = |name: &str| request.params.value(name).unwrap_or_default().to_owned();
+    let mut event = UserEvent {
+        id: EventId::random(rand::random()),
+        name: request.rest.clone(),
+        payload: bytes::Bytes::new(),
+        node_filter: filter("node"),
+        service_filter: filter("service"),
+        tag_filter: filter("tag"),
+    };
+    if event.service_filter.is_empty() && !event.tag_filter.is_empty() {
+        return Err(Refusal::failed(
+            "Cannot provide tag filter without service filter",
+        ));
     }
-    .boxed()
+    for name in ["node", "service", "tag"] {
+        pattern(&filter(name))
+            .map_err(|error| Refusal::failed(format!("Invalid {name} filter: {error}")))?;
+    }
+    let params = request.params.clone();
+    event.payload = request.into_bytes(BodyLimit::DEFAULT).await?;
+    if event.payload.len() > PAYLOAD_BYTES_MAX {
+        let len = event.payload.len();
+        return Err(Refusal::too_many(format!(
+            "The payload of an event has at most {PAYLOAD_BYTES_MAX} bytes, this one has {len}"
+        )));
+    }
+    write(&context, Command::FireEvent(event.clone())).await?;
+    Reply::json(&params, &EventJson::new(0, &event))
 }
 
 /// Lists recent events addressed to this agent, oldest first. As Consul's clients expect, the
 /// response index is derived from the id of the newest event. A blocking query returns when that
 /// index changes.
-pub(in crate::http) fn list(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let asked = request.params.read(Query::Events, request.random)?;
-        let known = asked.min_index;
-        let name = request.params.non_empty("name");
-        let mut read = Read {
-            min_index: None,
+pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
+    let asked = request.params.read(Query::Events, request.random)?;
+    let known = asked.min_index;
+    let name = request.params.non_empty("name");
+    let mut read = Read {
+        min_index: None,
+        ..asked.clone()
+    };
+    let (node, until) = (context.own.name.clone(), Instant::now() + asked.wait);
+    loop {
+        let waited_at = read.min_index;
+        let found = context.read(read).await?;
+        let Answer::Events(mut events) = found.answer else {
+            return Err(Refusal::mismatch());
+        };
+        events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
+        let services = context.services()?.services();
+        events.retain(|(_, event)| is_for(event, node.as_str(), &services));
+        let index = events.last().map_or(1, |(_, event)| index(event.id));
+        let wait = until.saturating_duration_since(Instant::now());
+        if wait.is_zero() || waited_at == Some(found.index) || known != Some(index) {
+            let events = events.iter();
+            let events = events.map(|(index, event)| EventJson::new(*index, event));
+            let events: Vec<EventJson> = events.collect();
+            return Ok(Reply::json(&request.params, &events)?.with_index(index));
+        }
+        read = Read {
+            min_index: Some(found.index),
+            wait,
             ..asked.clone()
         };
-        let (node, until) = (context.own.name.clone(), Instant::now() + asked.wait);
-        loop {
-            let waited_at = read.min_index;
-            let found = context.read(read).await?;
-            let Answer::Events(mut events) = found.answer else {
-                return Err(Refusal::mismatch());
-            };
-            events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
-            let services = context.services()?.services();
-            events.retain(|(_, event)| is_for(event, node.as_str(), &services));
-            let index = events.last().map_or(1, |(_, event)| index(event.id));
-            let wait = until.saturating_duration_since(Instant::now());
-            if wait.is_zero() || waited_at == Some(found.index) || known != Some(index) {
-                let events = events.iter();
-                let events = events.map(|(index, event)| EventJson::new(*index, event));
-                let events: Vec<EventJson> = events.collect();
-                return Ok(Reply::json(&request.params, &events)?.with_index(index));
-            }
-            read = Read {
-                min_index: Some(found.index),
-                wait,
-                ..asked.clone()
-            };
-        }
     }
-    .boxed()
 }
 
 /// Whether an event's node, service and tag filters match `node`, which runs `services`.

@@ -2,31 +2,23 @@
 
 use std::fs;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Reply};
 use crate::http::request::ApiRequest;
 
 /// Memory, processors and operating system. Unknown values are null.
-pub(in crate::http) fn host(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let shown = json!({
-            "Memory": memory(),
-            "CPU": processors(),
-            "Host": system(),
-            "Disk": null,
-            "CollectionTime": context.node.now_ms().saturating_mul(1_000_000),
-            "Errors": null,
-        });
-        Reply::json(&request.params, &shown)
-    }
-    .boxed()
+pub(in crate::http) async fn host(context: Context, request: ApiRequest) -> HandlerResult {
+    let shown = json!({
+        "Memory": memory(),
+        "CPU": processors(),
+        "Host": system(),
+        "Disk": null,
+        "CollectionTime": context.node.now_ms().saturating_mul(1_000_000),
+        "Errors": null,
+    });
+    Reply::json(&request.params, &shown)
 }
 
 fn read(path: &str) -> Option<String> {

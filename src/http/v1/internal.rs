@@ -1,18 +1,14 @@
 //! `/v1/internal/ui/`: endpoints that each return all the data for one page of Consul's web UI.
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde::Serialize;
 
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Query, ServiceSummary};
 use crate::types::Health;
-
-type Served = BoxFuture<'static, Result<Reply, Refusal>>;
 
 /// A service with the state of its instances.
 #[derive(Debug, Serialize)]
@@ -44,23 +40,20 @@ struct NodeJson {
 }
 
 /// Every service, with the number of its instances in each state.
-pub(in crate::http) fn services(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let datacenter = context.own.datacenter.to_string();
-        let query = Query::Services {
-            node_meta: request.params.node_meta(),
-        };
-        let shape = |answer| match answer {
-            Answer::Services(services) => {
-                let services = services.into_iter();
-                let shown = services.map(|service| summary(service, datacenter.clone()));
-                Ok(shown.collect::<Vec<_>>())
-            }
-            _ => Err(Refusal::mismatch()),
-        };
-        listing::answer(context, &request, query, shape).await
-    }
-    .boxed()
+pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
+    let datacenter = context.own.datacenter.to_string();
+    let query = Query::Services {
+        node_meta: request.params.node_meta(),
+    };
+    let shape = |answer| match answer {
+        Answer::Services(services) => {
+            let services = services.into_iter();
+            let shown = services.map(|service| summary(service, datacenter.clone()));
+            Ok(shown.collect::<Vec<_>>())
+        }
+        _ => Err(Refusal::mismatch()),
+    };
+    listing::answer(context, &request, query, shape).await
 }
 
 fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
@@ -79,27 +72,19 @@ fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
 }
 
 /// One node; 404 if it does not exist.
-pub(in crate::http) fn node(context: Context, request: ApiRequest) -> Served {
-    async move {
-        if request.rest.is_empty() {
-            return Err(Refusal::bad("Missing node name"));
+pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
+    let query = super::catalog::node_query(&request)?;
+    let (answer, found) = listing::read(&context, &request, query).await?;
+    match answer {
+        Answer::NodeItems(Some(items)) => {
+            let shown = NodeJson {
+                node: (&items.node).into(),
+                services: items.services.iter().map(Into::into).collect(),
+                checks: items.checks.iter().map(Into::into).collect(),
+            };
+            found.reply(&request, &shown)
         }
-        let query = Query::NodeItems {
-            node: request.rest.clone(),
-        };
-        let (answer, found) = listing::read(&context, &request, query).await?;
-        match answer {
-            Answer::NodeItems(Some(items)) => {
-                let shown = NodeJson {
-                    node: (&items.node).into(),
-                    services: items.services.iter().map(Into::into).collect(),
-                    checks: items.checks.iter().map(Into::into).collect(),
-                };
-                found.reply(&request, &shown)
-            }
-            Answer::NodeItems(None) => Ok(Reply::nothing()),
-            _ => Err(Refusal::mismatch()),
-        }
+        Answer::NodeItems(None) => Ok(Reply::nothing()),
+        _ => Err(Refusal::mismatch()),
     }
-    .boxed()
 }

@@ -5,14 +5,12 @@ use std::collections::BTreeMap;
 use axum::http::Method;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{GossipKey, parse_switch};
 use crate::gossip::{Key, KeyChange, MemberKeys};
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
 /// The keys of one gossip pool, in base64, with the number of members that have each.
@@ -28,30 +26,24 @@ pub(crate) struct KeyringJson {
     pub(crate) num_nodes: usize,
 }
 
-pub(in crate::http) fn serve(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let is_local = check_params(&request)?;
-        let change = match request.method {
-            Method::POST => KeyChange::Install,
-            Method::PUT => KeyChange::Use,
-            Method::DELETE => KeyChange::Remove,
-            _ => {
-                let members = operate(&context, None).await?;
-                let wan = (!is_local).then(|| pool(&members, true));
-                let pools: Vec<_> = wan.into_iter().chain([pool(&members, false)]).collect();
-                return Reply::json(&request.params, &pools);
-            }
-        };
-        let key = GossipKey::parse(&request.into_object().await?.text("Key")?);
-        let key = key.map_err(|why| Refusal::bad(format!("Key {why}")))?;
-        let key = Key::new(key.as_bytes()).map_err(|error| Refusal::decode(&error))?;
-        operate(&context, Some(change(key))).await?;
-        Ok(Reply::empty())
-    }
-    .boxed()
+pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+    let is_local = check_params(&request)?;
+    let change = match request.method {
+        Method::POST => KeyChange::Install,
+        Method::PUT => KeyChange::Use,
+        Method::DELETE => KeyChange::Remove,
+        _ => {
+            let members = operate(&context, None).await?;
+            let wan = (!is_local).then(|| pool(&members, true));
+            let pools: Vec<_> = wan.into_iter().chain([pool(&members, false)]).collect();
+            return Reply::json(&request.params, &pools);
+        }
+    };
+    let key = GossipKey::parse(&request.into_object().await?.text("Key")?);
+    let key = key.map_err(|why| Refusal::bad(format!("Key {why}")))?;
+    let key = Key::new(key.as_bytes()).map_err(|error| Refusal::decode(&error))?;
+    operate(&context, Some(change(key))).await?;
+    Ok(Reply::empty())
 }
 
 /// Validates a keyring request's query parameters and returns the value of `?local-only`. Consul's

@@ -8,17 +8,18 @@ use futures_util::future::BoxFuture;
 
 use crate::http::endpoint::Context;
 use crate::http::node::{Consistency, Found};
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::{ApiRequest, BodyLimit, Params};
 use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, LockedEntry, Query};
 use crate::types::SessionId;
 
-/// Handles GET, PUT and DELETE of a key.
+/// Handles GET, PUT and DELETE of a key. Each method gets its own boxed future, so that a blocking
+/// GET holds no more memory than it needs.
 pub(in crate::http) fn serve(
     context: Context,
     request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
+) -> BoxFuture<'static, HandlerResult> {
     if request.method == Method::PUT {
         put(context, request).boxed()
     } else if request.method == Method::DELETE {
@@ -28,7 +29,7 @@ pub(in crate::http) fn serve(
     }
 }
 
-async fn get(context: &Context, request: &ApiRequest) -> Result<Reply, Refusal> {
+async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
     let query = query_of(request)?;
     let read = request.params.read(query, request.random)?;
     let consistency = read.consistency;
@@ -55,9 +56,8 @@ fn query_of(request: &ApiRequest) -> Result<Query, Refusal> {
     if request.params.recurses() {
         return Ok(Query::Tree { prefix: key });
     }
-    Ok(Query::Key {
-        key: require_key(key)?,
-    })
+    request.require_rest("key name")?;
+    Ok(Query::Key { key })
 }
 
 /// Builds the response to a GET request. An empty result is a 404 without a body, except that
@@ -67,7 +67,7 @@ fn answer(
     consistency: Consistency,
     params: &Params,
     is_root: bool,
-) -> Result<Reply, Refusal> {
+) -> HandlerResult {
     let reply = match &mut found.answer {
         Answer::Locked(entries) if entries.is_empty() => Reply::nothing(),
         Answer::Keys(keys) if keys.is_empty() && !is_root => Reply::nothing(),
@@ -82,13 +82,13 @@ fn answer(
     Ok(reply.with_freshness(&found, consistency))
 }
 
-fn list(params: &Params, entries: impl Iterator<Item = LockedEntry>) -> Result<Reply, Refusal> {
+fn list(params: &Params, entries: impl Iterator<Item = LockedEntry>) -> HandlerResult {
     let entries: Vec<LockedKvJson> = entries.map(LockedKvJson::from).collect();
     Reply::json(params, &entries)
 }
 
-async fn put(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
-    let key = require_key(request.rest.clone())?;
+async fn put(context: Context, request: ApiRequest) -> HandlerResult {
+    let key = request.require_rest("key name")?.to_owned();
     let cas = request.params.number("cas")?;
     let flags = request.params.number("flags")?.unwrap_or(0);
     let lock = lock(&request.params)?;
@@ -136,7 +136,7 @@ fn lock(params: &Params) -> Result<Option<Lock>, Refusal> {
     Ok(Some((session, name == "release")))
 }
 
-async fn delete(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+async fn delete(context: Context, request: ApiRequest) -> HandlerResult {
     let is_tree = request.params.recurses();
     if is_tree && request.params.has("cas") {
         let text = format!("Conflicting flags: {}", request.params.sorted());
@@ -149,7 +149,7 @@ async fn delete(context: Context, request: ApiRequest) -> Result<Reply, Refusal>
     } else {
         Command::KvDelete {
             cas: request.params.number("cas")?,
-            key: require_key(request.rest)?,
+            key: request.require_rest("key name")?.to_owned(),
         }
     };
     write(context, command, &request.params).await
@@ -157,16 +157,9 @@ async fn delete(context: Context, request: ApiRequest) -> Result<Reply, Refusal>
 
 /// Applies the command. Responds with `false` if its CAS or lock condition failed, otherwise
 /// `true`.
-async fn write(context: Context, command: Command, params: &Params) -> Result<Reply, Refusal> {
+async fn write(context: Context, command: Command, params: &Params) -> HandlerResult {
     match context.node.apply(command).await? {
         Applied::Refused(text) => Err(Refusal::failed(text)),
         applied => Reply::json(params, &(applied == Applied::Done)),
     }
-}
-
-fn require_key(key: String) -> Result<String, Refusal> {
-    if key.is_empty() {
-        return Err(Refusal::bad("Missing key name"));
-    }
-    Ok(key)
 }

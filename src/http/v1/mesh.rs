@@ -3,39 +3,31 @@
 
 use std::sync::OnceLock;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SerialNumber};
 use serde_json::{Value, json};
 
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
 /// Lists the service mesh root certificates. Clients block until a root exists, so a placeholder is
 /// generated on the first request. Its key is discarded, and nothing is signed with it.
-pub(in crate::http) fn roots(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        static ROOT: OnceLock<Value> = OnceLock::new();
-        let made = if let Some(root) = ROOT.get() {
-            root.clone()
-        } else {
-            let root = root().map_err(|error| Refusal::failed(error.to_string()))?;
-            ROOT.get_or_init(|| root).clone()
-        };
-        let cluster = context.node.own().says.cluster.unwrap_or_default();
-        let id = made.get("ID").cloned();
-        let shown = json!({
-            "ActiveRootID": id,
-            "TrustDomain": format!("{cluster}.consul"),
-            "Roots": [made],
-        });
-        Ok(Reply::json(&request.params, &shown)?.with_index(1))
-    }
-    .boxed()
+pub(in crate::http) async fn roots(context: Context, request: ApiRequest) -> HandlerResult {
+    static ROOT: OnceLock<Value> = OnceLock::new();
+    let made = if let Some(root) = ROOT.get() {
+        root.clone()
+    } else {
+        let root = root().map_err(|error| Refusal::failed(error.to_string()))?;
+        ROOT.get_or_init(|| root).clone()
+    };
+    let cluster = context.node.own().says.cluster.unwrap_or_default();
+    let id = made.get("ID").cloned();
+    let shown = json!({
+        "ActiveRootID": id,
+        "TrustDomain": format!("{cluster}.consul"),
+        "Roots": [made],
+    });
+    Ok(Reply::json(&request.params, &shown)?.with_index(1))
 }
 
 fn root() -> Result<Value, rcgen::Error> {
@@ -75,9 +67,6 @@ fn root() -> Result<Value, rcgen::Error> {
 }
 
 /// The response of all ACL endpoints.
-pub(in crate::http) fn no_acls(
-    _context: Context,
-    _request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async { Err(Refusal::no_acls()) }.boxed()
+pub(in crate::http) async fn no_acls(_context: Context, _request: ApiRequest) -> HandlerResult {
+    Err(Refusal::no_acls())
 }

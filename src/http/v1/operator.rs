@@ -1,76 +1,58 @@
 //! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-
 use crate::http::endpoint::Context;
 use crate::http::node::PeerName;
 use crate::http::operator_shape::{AbandonedJson, SuccessJson};
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::shape::RaftConfigurationJson;
 
 /// The raft configuration, from the leader or, with `?stale`, from any server.
-pub(in crate::http) fn raft_configuration(
+pub(in crate::http) async fn raft_configuration(
     context: Context,
     request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let stale = request.params.has("stale");
-        let configuration = context.node.raft_configuration(stale).await?;
-        let shape = RaftConfigurationJson::new(configuration, &context.node.members());
-        Reply::json(&request.params, &shape)
-    }
-    .boxed()
+) -> HandlerResult {
+    let stale = request.params.has("stale");
+    let configuration = context.node.raft_configuration(stale).await?;
+    let shape = RaftConfigurationJson::new(configuration, &context.node.members());
+    Reply::json(&request.params, &shape)
 }
 
 /// Removes the server in `?id` or `?address` from the raft configuration.
-pub(in crate::http) fn remove_peer(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let text = |name: &str| request.params.non_empty(name).map(str::to_owned);
-        let peer = match (text("id"), text("address")) {
-            (Some(id), None) => PeerName::Id(id),
-            (None, Some(address)) => PeerName::Address(address),
-            (None, None) => {
-                return Err(Refusal::bad(
-                    "Must specify either ?id with the server's ID or ?address with IP:port of peer \
-                     to remove",
-                ));
-            }
-            (Some(_), Some(_)) => {
-                return Err(Refusal::bad("Must specify only one of ?id or ?address"));
-            }
-        };
-        context.node.remove_peer(peer).await?;
-        Ok(Reply::empty())
-    }
-    .boxed()
+pub(in crate::http) async fn remove_peer(context: Context, request: ApiRequest) -> HandlerResult {
+    let text = |name: &str| request.params.non_empty(name).map(str::to_owned);
+    let peer = match (text("id"), text("address")) {
+        (Some(id), None) => PeerName::Id(id),
+        (None, Some(address)) => PeerName::Address(address),
+        (None, None) => {
+            return Err(Refusal::bad(
+                "Must specify either ?id with the server's ID or ?address with IP:port of peer \
+                 to remove",
+            ));
+        }
+        (Some(_), Some(_)) => {
+            return Err(Refusal::bad("Must specify only one of ?id or ?address"));
+        }
+    };
+    context.node.remove_peer(peer).await?;
+    Ok(Reply::empty())
 }
 
 /// Hands leadership to the server in `?id`, or to the one with the longest log.
-pub(in crate::http) fn transfer_leader(
+pub(in crate::http) async fn transfer_leader(
     context: Context,
     request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let to = request.params.non_empty("id").map(str::to_owned);
-        context.node.transfer_leader(to).await?;
-        Reply::json(&request.params, &SuccessJson { success: true })
-    }
-    .boxed()
+) -> HandlerResult {
+    let to = request.params.non_empty("id").map(str::to_owned);
+    context.node.transfer_leader(to).await?;
+    Reply::json(&request.params, &SuccessJson { success: true })
 }
 
 /// Abandons a stuck attempt to bootstrap a cluster, which this server had promised to take part in.
-pub(in crate::http) fn abandon_founding(
+pub(in crate::http) async fn abandon_founding(
     context: Context,
     request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let abandoned = context.node.abandon_founding().await?;
-        Reply::json(&request.params, &AbandonedJson::from(abandoned))
-    }
-    .boxed()
+) -> HandlerResult {
+    let abandoned = context.node.abandon_founding().await?;
+    Reply::json(&request.params, &AbandonedJson::from(abandoned))
 }

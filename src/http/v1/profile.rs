@@ -7,11 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fs, io};
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
@@ -23,59 +20,53 @@ type Samples = Vec<Sample>;
 type Sample = (String, u64);
 
 /// Serves the profile that the path names.
-pub(in crate::http) fn serve(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        if !context.node.http().enable_debug {
-            return Err(Refusal::not_found("Profiles need enable_debug = true"));
-        }
-        let unreadable = |error| Refusal::failed(format!("cannot read /proc/self: {error}"));
-        let profile = match request.rest.as_str() {
-            "profile" => {
-                let seconds = request.params.number("seconds")?.unwrap_or(30);
-                if seconds > SECONDS_MAX {
-                    return Err(Refusal::bad(format!("seconds is at most {SECONDS_MAX}")));
-                }
-                let before = threads().map_err(unreadable)?;
-                context
-                    .unless_stopping(tokio::time::sleep(Duration::from_secs(seconds)))
-                    .await?;
-                let after = threads().map_err(unreadable)?;
-                let used = after.into_iter().map(|(id, (name, nanos))| {
-                    (
-                        name,
-                        nanos.saturating_sub(before.get(&id).map_or(0, |it| it.1)),
-                    )
-                });
-                encode("cpu", "nanoseconds", &used.collect())
-            }
-            "heap" => {
-                let smaps = tokio::fs::read_to_string("/proc/self/smaps").await;
-                encode("resident", "bytes", &resident(&smaps.map_err(unreadable)?))
-            }
-            "goroutine" => {
-                let threads = threads().map_err(unreadable)?.into_values();
-                let mut all: Samples = threads.map(|(name, _)| (name, 1)).collect();
-                let tasks = tokio::runtime::Handle::current()
-                    .metrics()
-                    .num_alive_tasks();
-                all.push((
-                    "async tasks".to_owned(),
-                    tasks.try_into().unwrap_or(u64::MAX),
-                ));
-                encode("running", "count", &all)
-            }
-            _ => {
-                return Err(Refusal::not_found(
-                    "Unknown profile; use profile, heap or goroutine",
-                ));
-            }
-        };
-        Ok(Reply::stream("application/octet-stream", profile.into()))
+pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+    if !context.node.http().enable_debug {
+        return Err(Refusal::not_found("Profiles need enable_debug = true"));
     }
-    .boxed()
+    let unreadable = |error| Refusal::failed(format!("cannot read /proc/self: {error}"));
+    let profile = match request.rest.as_str() {
+        "profile" => {
+            let seconds = request.params.number("seconds")?.unwrap_or(30);
+            if seconds > SECONDS_MAX {
+                return Err(Refusal::bad(format!("seconds is at most {SECONDS_MAX}")));
+            }
+            let before = threads().map_err(unreadable)?;
+            context
+                .unless_stopping(tokio::time::sleep(Duration::from_secs(seconds)))
+                .await?;
+            let after = threads().map_err(unreadable)?;
+            let used = after.into_iter().map(|(id, (name, nanos))| {
+                (
+                    name,
+                    nanos.saturating_sub(before.get(&id).map_or(0, |it| it.1)),
+                )
+            });
+            encode("cpu", "nanoseconds", &used.collect())
+        }
+        "heap" => {
+            let smaps = tokio::fs::read_to_string("/proc/self/smaps").await;
+            encode("resident", "bytes", &resident(&smaps.map_err(unreadable)?))
+        }
+        "goroutine" => {
+            let threads = threads().map_err(unreadable)?.into_values();
+            let mut all: Samples = threads.map(|(name, _)| (name, 1)).collect();
+            let tasks = tokio::runtime::Handle::current()
+                .metrics()
+                .num_alive_tasks();
+            all.push((
+                "async tasks".to_owned(),
+                tasks.try_into().unwrap_or(u64::MAX),
+            ));
+            encode("running", "count", &all)
+        }
+        _ => {
+            return Err(Refusal::not_found(
+                "Unknown profile; use profile, heap or goroutine",
+            ));
+        }
+    };
+    Ok(Reply::stream("application/octet-stream", profile.into()))
 }
 
 /// Maps each thread id to the thread's name and CPU time in nanoseconds.

@@ -1,91 +1,68 @@
 //! `/v1/session/`: sessions, which hold locks.
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-
 use super::catalog::write;
 use crate::http::catalog_body;
 use crate::http::catalog_shape::SessionJson;
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::SessionId;
 
-type Served = BoxFuture<'static, Result<Reply, Refusal>>;
-
 /// Creates a session, and returns its id.
-pub(in crate::http) fn create(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let params = request.params.clone();
-        let own = context.own.name.clone();
-        let id = SessionId::random(rand::random());
-        let session = catalog_body::session(request.into_object().await?, own.as_str(), id)?;
-        let begun = write(&context, Command::BeginSession(session)).await;
-        begun.map_err(|refused| refused.with_prefix("apply failed"))?;
-        Reply::json(&params, &serde_json::json!({"ID": id.to_string()}))
-    }
-    .boxed()
+pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = request.params.clone();
+    let own = context.own.name.clone();
+    let id = SessionId::random(rand::random());
+    let session = catalog_body::session(request.into_object().await?, own.as_str(), id)?;
+    let begun = write(&context, Command::BeginSession(session)).await;
+    begun.map_err(|refused| refused.with_prefix("apply failed"))?;
+    Reply::json(&params, &serde_json::json!({"ID": id.to_string()}))
 }
 
 /// Destroys a session. Responds with `true` even if the session does not exist.
-pub(in crate::http) fn destroy(context: Context, request: ApiRequest) -> Served {
-    async move {
-        if let Some(id) = id(&request)? {
-            write(&context, Command::EndSession(id)).await?;
-        }
-        Reply::json(&request.params, &true)
+pub(in crate::http) async fn destroy(context: Context, request: ApiRequest) -> HandlerResult {
+    if let Some(id) = id(&request)? {
+        write(&context, Command::EndSession(id)).await?;
     }
-    .boxed()
+    Reply::json(&request.params, &true)
 }
 
 /// Renews a session. If it no longer exists, the response is 404, and the client creates a new one.
-pub(in crate::http) fn renew(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let renewed = match id(&request)? {
-            Some(id) => context.node.renew_session(id).await?,
-            None => None,
-        };
-        match renewed {
-            Some(entry) => Reply::json(&request.params, &[SessionJson::from(&entry)]),
-            None => Err(Refusal::not_found(format!(
-                "Session id '{}' not found",
-                request.rest
-            ))),
-        }
+pub(in crate::http) async fn renew(context: Context, request: ApiRequest) -> HandlerResult {
+    let renewed = match id(&request)? {
+        Some(id) => context.node.renew_session(id).await?,
+        None => None,
+    };
+    match renewed {
+        Some(entry) => Reply::json(&request.params, &[SessionJson::from(&entry)]),
+        None => Err(Refusal::not_found(format!(
+            "Session id '{}' not found",
+            request.rest
+        ))),
     }
-    .boxed()
 }
 
 /// Returns the session whose id is in the URL path; an empty list if it does not exist.
-pub(in crate::http) fn info(context: Context, request: ApiRequest) -> Served {
-    async move {
-        // A malformed id becomes the all-zero id, which matches no session.
-        let id = id(&request)?.unwrap_or_default();
-        sessions(context, request, SessionsOf::Id(id)).await
-    }
-    .boxed()
+pub(in crate::http) async fn info(context: Context, request: ApiRequest) -> HandlerResult {
+    // A malformed id becomes the all-zero id, which matches no session.
+    let id = id(&request)?.unwrap_or_default();
+    sessions(context, request, SessionsOf::Id(id)).await
 }
 
 /// The sessions that depend on a node.
-pub(in crate::http) fn of_node(context: Context, request: ApiRequest) -> Served {
-    async move {
-        if request.rest.is_empty() {
-            return Err(Refusal::bad("Missing node name"));
-        }
-        let of = SessionsOf::Node(request.rest.clone());
-        sessions(context, request, of).await
-    }
-    .boxed()
+pub(in crate::http) async fn of_node(context: Context, request: ApiRequest) -> HandlerResult {
+    let of = SessionsOf::Node(request.require_rest("node name")?.to_owned());
+    sessions(context, request, of).await
 }
 
 /// Every session.
-pub(in crate::http) fn list(context: Context, request: ApiRequest) -> Served {
-    sessions(context, request, SessionsOf::All).boxed()
+pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
+    sessions(context, request, SessionsOf::All).await
 }
 
-async fn sessions(context: Context, request: ApiRequest, of: SessionsOf) -> Result<Reply, Refusal> {
+async fn sessions(context: Context, request: ApiRequest, of: SessionsOf) -> HandlerResult {
     let shape = |answer| match answer {
         Answer::Sessions(sessions) => Ok(sessions.iter().map(SessionJson::from).collect()),
         _ => Err(Refusal::mismatch()),
@@ -103,8 +80,5 @@ async fn sessions(context: Context, request: ApiRequest, of: SessionsOf) -> Resu
 /// Parses the session id in the path. A malformed id gives `None`, and is treated like an unknown
 /// session.
 fn id(request: &ApiRequest) -> Result<Option<SessionId>, Refusal> {
-    if request.rest.is_empty() {
-        return Err(Refusal::bad("Missing session"));
-    }
-    Ok(request.rest.parse().ok())
+    Ok(request.require_rest("session")?.parse().ok())
 }

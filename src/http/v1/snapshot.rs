@@ -7,8 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Method;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::StreamExt;
 use tokio::time::timeout;
 use tracing::info;
 
@@ -16,7 +15,7 @@ use super::catalog::write;
 use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
 use crate::http::endpoint::Context;
 use crate::http::node::Found;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Command, RestoreStep};
 
@@ -29,18 +28,15 @@ const CHUNK_BYTES: usize = 512 * 1024;
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
-pub(in crate::http) fn serve(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
+pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::PUT {
-        restore(context, request).boxed()
+        restore(context, request).await
     } else {
-        save(context, request).boxed()
+        save(context, request).await
     }
 }
 
-async fn save(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+async fn save(context: Context, request: ApiRequest) -> HandlerResult {
     let consistency = request.params.consistency()?;
     let (saved, chunks) = context.node.save_snapshot(consistency).await?;
     let found = Found {
@@ -53,7 +49,7 @@ async fn save(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
     Ok(reply.with_freshness(&found, consistency))
 }
 
-async fn restore(context: Context, request: ApiRequest) -> Result<Reply, Refusal> {
+async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     // An archive is held in memory, so only one restore runs at a time.
     let turn = Arc::clone(&context.restoring).lock_owned().await;
     let compressed = receive(request.into_body()).await?;

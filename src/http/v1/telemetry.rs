@@ -4,67 +4,58 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::Body;
-use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, Stream, StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 
 use crate::http::endpoint::Context;
 use crate::http::metrics::Metrics;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::telemetry::series::until_next_interval;
 use crate::telemetry::{Format, Monitor};
 
-type Served = BoxFuture<'static, Result<Reply, Refusal>>;
-
 /// Returns the metrics as JSON, or in Prometheus' text format if `?format=prometheus` or the
 /// `Accept` header requests it.
-pub(in crate::http) fn metrics(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let metrics = Metrics::of(&*context.node);
-        let accept = request.accept.as_deref();
-        let is_scraper = accept.is_some_and(|types| {
-            types.contains("application/openmetrics-text") || types.contains("version=0.0.4")
-        });
-        if is_scraper || request.params.value("format") == Some("prometheus") {
-            return Ok(Reply::prometheus(metrics.prometheus()));
-        }
-        Reply::json(&request.params, &metrics.json(context.node.now_ms()))
+pub(in crate::http) async fn metrics(context: Context, request: ApiRequest) -> HandlerResult {
+    let metrics = Metrics::of(&*context.node);
+    let accept = request.accept.as_deref();
+    let is_scraper = accept.is_some_and(|types| {
+        types.contains("application/openmetrics-text") || types.contains("version=0.0.4")
+    });
+    if is_scraper || request.params.value("format") == Some("prometheus") {
+        return Ok(Reply::prometheus(metrics.prometheus()));
     }
-    .boxed()
+    Reply::json(&request.params, &metrics.json(context.node.now_ms()))
 }
 
 /// Streams the metrics as JSON lines: one immediately, then one per aggregation interval.
-pub(in crate::http) fn metrics_stream(context: Context, _request: ApiRequest) -> Served {
-    async move {
-        let start = (std::sync::Arc::clone(&context.node), Duration::ZERO);
-        let lines = stream::unfold(start, |(node, pause)| async move {
-            tokio::time::sleep(pause).await;
-            let line = format!("{}\n", Metrics::of(&*node).json(node.now_ms()));
-            Some((line, (node, until_next_interval())))
-        });
-        Ok(Reply::stream("application/json", endless(context, lines)))
-    }
-    .boxed()
+pub(in crate::http) async fn metrics_stream(
+    context: Context,
+    _request: ApiRequest,
+) -> HandlerResult {
+    let start = (std::sync::Arc::clone(&context.node), Duration::ZERO);
+    let lines = stream::unfold(start, |(node, pause)| async move {
+        tokio::time::sleep(pause).await;
+        let line = format!("{}\n", Metrics::of(&*node).json(node.now_ms()));
+        Some((line, (node, until_next_interval())))
+    });
+    Ok(Reply::stream("application/json", endless(context, lines)))
 }
 
 /// Streams new log lines at `?loglevel`, formatted as JSON if `?logjson` is set.
-pub(in crate::http) fn monitor(context: Context, request: ApiRequest) -> Served {
-    async move {
-        let level = request.params.non_empty("loglevel").unwrap_or("info");
-        let unknown = |_error| Refusal::bad(format!("Unknown log level: {level}"));
-        let format = if request.params.has("logjson") {
-            Format::Json
-        } else {
-            Format::Text
-        };
-        let monitor = Monitor::open(level.parse().map_err(unknown)?, format)
-            .map_err(|error| Refusal::failed(format!("cannot follow the log: {error}")))?;
-        let lines = stream::unfold(monitor, |mut monitor| async move {
-            Some((monitor.next().await?, monitor))
-        });
-        Ok(Reply::stream("text/plain", endless(context, lines)))
-    }
-    .boxed()
+pub(in crate::http) async fn monitor(context: Context, request: ApiRequest) -> HandlerResult {
+    let level = request.params.non_empty("loglevel").unwrap_or("info");
+    let unknown = |_error| Refusal::bad(format!("Unknown log level: {level}"));
+    let format = if request.params.has("logjson") {
+        Format::Json
+    } else {
+        Format::Text
+    };
+    let monitor = Monitor::open(level.parse().map_err(unknown)?, format)
+        .map_err(|error| Refusal::failed(format!("cannot follow the log: {error}")))?;
+    let lines = stream::unfold(monitor, |mut monitor| async move {
+        Some((monitor.next().await?, monitor))
+    });
+    Ok(Reply::stream("text/plain", endless(context, lines)))
 }
 
 /// A streaming body that ends at shutdown, so that a connected client cannot delay the shutdown.

@@ -3,15 +3,13 @@
 use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::http::catalog_body::{check_of, node_of, service_of};
 use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::{ApiRequest, BodyLimit, Params, parse_json};
 use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
@@ -21,54 +19,48 @@ use crate::types::{Loose, Service};
 const OPS_MAX: usize = 128;
 
 /// Carries out the operations in the body.
-pub(in crate::http) fn serve(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let params = request.params.clone();
-        let datacenter = context.own.datacenter.clone();
-        let config = &context.rules.config;
-        // As in Consul, raising the size limit of a single value also raises the limit of a
-        // transaction.
-        let limit = BodyLimit {
-            max: config.max_txn_bytes.max(config.max_value_bytes),
-            setting: "txn_max_req_len",
-        };
-        let value_max = config.max_value_bytes;
-        let Value::Array(given) = parse_json(&request.into_bytes(limit).await?)? else {
-            return Err(Refusal::bad("Failed to parse body: a list is expected"));
-        };
-        if given.len() > OPS_MAX {
-            return Err(Refusal::too_many(format!(
-                "Transaction contains too many operations ({} > {OPS_MAX})",
-                given.len()
-            )));
-        }
-        let ops: Result<Vec<TxnOp>, Refusal> = given
-            .into_iter()
-            .map(|op| operation(op, datacenter.as_str()))
-            .collect();
-        let ops = ops?;
-        check_values(&ops, value_max)?;
-        if !ops.iter().all(is_read) {
-            return reply(&params, context.node.apply(Command::Txn(ops)).await?);
-        }
-        let mut read = params.read(Query::Txn(ops), 0.0)?;
-        read.min_index = None;
-        let consistency = read.consistency;
-        let found = context
-            .read_with_max_stale(read, params.max_stale()?)
-            .await?;
-        let Answer::Txn(applied) = &found.answer else {
-            return Err(Refusal::mismatch());
-        };
-        Ok(reply(&params, applied.clone())?.with_freshness(&found, consistency))
+pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = request.params.clone();
+    let datacenter = context.own.datacenter.clone();
+    let config = &context.rules.config;
+    // As in Consul, raising the size limit of a single value also raises the limit of a
+    // transaction.
+    let limit = BodyLimit {
+        max: config.max_txn_bytes.max(config.max_value_bytes),
+        setting: "txn_max_req_len",
+    };
+    let value_max = config.max_value_bytes;
+    let Value::Array(given) = parse_json(&request.into_bytes(limit).await?)? else {
+        return Err(Refusal::bad("Failed to parse body: a list is expected"));
+    };
+    if given.len() > OPS_MAX {
+        return Err(Refusal::too_many(format!(
+            "Transaction contains too many operations ({} > {OPS_MAX})",
+            given.len()
+        )));
     }
-    .boxed()
+    let ops: Result<Vec<TxnOp>, Refusal> = given
+        .into_iter()
+        .map(|op| operation(op, datacenter.as_str()))
+        .collect();
+    let ops = ops?;
+    check_values(&ops, value_max)?;
+    if !ops.iter().all(is_read) {
+        return reply(&params, context.node.apply(Command::Txn(ops)).await?);
+    }
+    let mut read = params.read(Query::Txn(ops), 0.0)?;
+    read.min_index = None;
+    let consistency = read.consistency;
+    let found = context
+        .read_with_max_stale(read, params.max_stale()?)
+        .await?;
+    let Answer::Txn(applied) = &found.answer else {
+        return Err(Refusal::mismatch());
+    };
+    Ok(reply(&params, applied.clone())?.with_freshness(&found, consistency))
 }
 
-fn reply(params: &Params, applied: Applied) -> Result<Reply, Refusal> {
+fn reply(params: &Params, applied: Applied) -> HandlerResult {
     match applied {
         Applied::Txn(done) if done.errors.is_empty() => Reply::json(params, &shape(done)),
         Applied::Txn(done) => {

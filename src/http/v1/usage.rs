@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde::Serialize;
 
 use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Refusal};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Instance, Query};
 
@@ -34,27 +32,21 @@ struct UsageJson {
 }
 
 /// Counts services and their instances.
-pub(in crate::http) fn usage(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let datacenter = context.own.datacenter.clone();
-        let mut read = request.params.read(Query::Nodes, request.random)?;
-        read.min_index = None;
-        let Answer::Nodes(nodes) = context.node.read(read).await?.answer else {
-            return Err(Refusal::mismatch());
-        };
-        let shape = |answer| match answer {
-            Answer::Instances(instances) => {
-                let usage = BTreeMap::from([(datacenter.as_str(), count(nodes.len(), &instances))]);
-                Ok(serde_json::json!({ "Usage": usage }))
-            }
-            _ => Err(Refusal::mismatch()),
-        };
-        listing::answer(context, &request, Query::Instances { service: None }, shape).await
-    }
-    .boxed()
+pub(in crate::http) async fn usage(context: Context, request: ApiRequest) -> HandlerResult {
+    let datacenter = context.own.datacenter.clone();
+    let mut read = request.params.read(Query::Nodes, request.random)?;
+    read.min_index = None;
+    let Answer::Nodes(nodes) = context.node.read(read).await?.answer else {
+        return Err(Refusal::mismatch());
+    };
+    let shape = |answer| match answer {
+        Answer::Instances(instances) => {
+            let usage = BTreeMap::from([(datacenter.as_str(), count(nodes.len(), &instances))]);
+            Ok(serde_json::json!({ "Usage": usage }))
+        }
+        _ => Err(Refusal::mismatch()),
+    };
+    listing::answer(context, &request, Query::Instances { service: None }, shape).await
 }
 
 fn count(nodes: usize, instances: &[Instance]) -> UsageJson {

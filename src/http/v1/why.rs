@@ -3,12 +3,10 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 
 use crate::http::endpoint::Context;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{HandlerResult, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
@@ -19,37 +17,25 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,
 /// blocks for up to `?wait` until the report changes.
-pub(in crate::http) fn own(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let until = Instant::now() + request.params.wait(request.random)?;
-        loop {
-            let changed = context.node.why_changed();
-            let shape = DetailedWhyJson::new(context.node.why(), context.node.why_details());
-            let hash = shape.content_hash();
-            let left = until.saturating_duration_since(Instant::now());
-            if request.params.non_empty("hash") != Some(&hash) || left.is_zero() {
-                return Ok(Reply::json(&request.params, &shape)?.with_content_hash(&hash));
-            }
-            let _changed_or_not = context
-                .unless_stopping(timeout(left.min(POLL_INTERVAL), changed))
-                .await?;
+pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> HandlerResult {
+    let until = Instant::now() + request.params.wait(request.random)?;
+    loop {
+        let changed = context.node.why_changed();
+        let shape = DetailedWhyJson::new(context.node.why(), context.node.why_details());
+        let hash = shape.content_hash();
+        let left = until.saturating_duration_since(Instant::now());
+        if request.params.non_empty("hash") != Some(&hash) || left.is_zero() {
+            return Ok(Reply::json(&request.params, &shape)?.with_content_hash(&hash));
         }
+        let _changed_or_not = context
+            .unless_stopping(timeout(left.min(POLL_INTERVAL), changed))
+            .await?;
     }
-    .boxed()
 }
 
 /// What each server reports about itself.
-pub(in crate::http) fn servers(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, Result<Reply, Refusal>> {
-    async move {
-        let words = context.node.servers_why().await.into_iter();
-        let words: Vec<ServerWhyJson> = words.map(ServerWhyJson::from).collect();
-        Reply::json(&request.params, &words)
-    }
-    .boxed()
+pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> HandlerResult {
+    let words = context.node.servers_why().await.into_iter();
+    let words: Vec<ServerWhyJson> = words.map(ServerWhyJson::from).collect();
+    Reply::json(&request.params, &words)
 }

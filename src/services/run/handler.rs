@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
-use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::output::Tail;
-use super::script::{ProcessGroup, finish};
+use super::script::{ProcessGroup, command, finish};
 use super::tls::Connector;
 use super::{Outcome, http};
 use crate::definition::{Handler, HttpProbe};
@@ -32,16 +31,10 @@ pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<
 
 async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, String> {
     let (program, rest) = args.split_first().ok_or("no program is named")?;
-    let mut command = Command::new(program);
-    command
-        .args(rest)
+    let spawned = command(program, rest)
         .env("CONSUL_INDEX", index.to_string())
         .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .kill_on_drop(true);
-    let spawned = command.spawn();
+        .spawn();
     let mut child = spawned.map_err(|error| format!("exec {program:?}: {error}"))?;
     let _group = ProcessGroup(child.id());
     let (stdin, mut said) = (child.stdin.take(), Tail::new(OUTPUT_MAX));

@@ -17,10 +17,7 @@ use crate::types::Health;
 
 /// Sends one request, on a new connection.
 pub(super) async fn run(http: &HttpProbe, tls: &Connector, max: usize) -> Outcome {
-    match ask(http, tls, max).await {
-        Ok(outcome) => outcome,
-        Err(why) => Outcome::critical(why),
-    }
+    ask(http, tls, max).await.unwrap_or_else(Outcome::critical)
 }
 
 async fn ask(http: &HttpProbe, tls: &Connector, max: usize) -> Result<Outcome, String> {

@@ -172,28 +172,22 @@ fn request_headers(authority: &str, uses_tls: bool) -> Vec<u8> {
 
 /// Appends an HPACK string literal: the length as an integer with a 7-bit prefix, then the bytes.
 fn put_text(block: &mut Vec<u8>, text: &str) {
-    const FIRST: usize = 127;
-    let text = text.as_bytes();
-    put_len(block, text.len(), FIRST);
-    block.extend_from_slice(text);
+    const PREFIX_MAX: usize = 127;
+    put_varint(block, text.len().min(PREFIX_MAX));
+    if let Some(rest) = text.len().checked_sub(PREFIX_MAX) {
+        put_varint(block, rest);
+    }
+    block.extend_from_slice(text.as_bytes());
 }
 
-/// Appends `len` as an HPACK integer. `first` is the largest value that fits the first byte's
-/// prefix. A smaller `len` takes one byte; otherwise `first` is followed by `len - first` in groups
-/// of seven bits.
-fn put_len(block: &mut Vec<u8>, len: usize, first: usize) {
+/// Appends a number in groups of seven bits, lowest first, as both HPACK and protobuf do.
+fn put_varint(block: &mut Vec<u8>, mut number: usize) {
     let byte = |number: usize| u8::try_from(number).unwrap_or(u8::MAX);
-    if len < first {
-        block.push(byte(len));
-        return;
+    while number >= 128 {
+        block.push(byte(number % 128 + 128));
+        number /= 128;
     }
-    block.push(byte(first));
-    let mut rest = len - first;
-    while rest >= 128 {
-        block.push(byte(rest % 128 + 128));
-        rest /= 128;
-    }
-    block.push(byte(rest));
+    block.push(byte(number));
 }
 
 /// Encodes a `HealthCheckRequest` with `service` as field 1, preceded by gRPC's frame header.
@@ -201,13 +195,7 @@ fn question(service: &str) -> Vec<u8> {
     let mut message = Vec::new();
     if !service.is_empty() {
         message.push(0x0a);
-        // Encode the length as a protobuf varint. Unlike an HPACK integer, it has no prefix.
-        let mut rest = service.len();
-        while rest >= 128 {
-            message.push(u8::try_from(rest % 128 + 128).unwrap_or(u8::MAX));
-            rest /= 128;
-        }
-        message.push(u8::try_from(rest).unwrap_or(u8::MAX));
+        put_varint(&mut message, service.len());
         message.extend_from_slice(service.as_bytes());
     }
     let mut framed = vec![0];

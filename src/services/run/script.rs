@@ -17,15 +17,7 @@ pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Ou
     let Some((program, rest)) = args.split_first() else {
         return Outcome::critical("no program is named");
     };
-    let mut command = Command::new(program);
-    command
-        .args(rest)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .kill_on_drop(true);
-    let mut child = match command.spawn() {
+    let mut child = match command(program, rest).stdin(Stdio::null()).spawn() {
         Ok(child) => child,
         Err(error) => return Outcome::critical(format!("exec {program:?}: {error}")),
     };
@@ -45,6 +37,14 @@ pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Ou
     };
     let output = tail.text_with_count();
     Outcome { health, output }
+}
+
+/// Prepares a program to run in its own process group, with its output captured.
+pub(super) fn command(program: &str, args: &[String]) -> Command {
+    let mut command = Command::new(program);
+    command.args(args).process_group(0).kill_on_drop(true);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
 }
 
 /// Reads the program's output until it closes both streams, and waits for it to exit.

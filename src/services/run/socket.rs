@@ -25,7 +25,7 @@ pub(super) async fn dial(
     let refused = |error: io::Error| format!("dial tcp {address}: {}", describe_error(&error));
     let stream = TcpStream::connect(address).await.map_err(refused)?;
     match with {
-        None => Ok(Stream::Plain(stream)),
+        None => Ok(Stream::Left(stream)),
         Some(with) => {
             let secured = connector.secure(stream, host_of(address), with, alpn).await;
             secured.map_err(|error| format!("tls: {error}"))
