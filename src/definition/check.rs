@@ -290,7 +290,8 @@ type Header = (String, String);
 
 /// Parses HTTP headers from an object that maps each name to a string or a list of strings.
 pub(super) fn headers(from: Option<Value>) -> Result<Vec<Header>, DefinitionError> {
-    let wrong = || DefinitionError::Shape("Header: an object of lists of texts is expected".into());
+    let wrong =
+        || DefinitionError::Shape("Header: expected an object with lists of strings".into());
     let by_name = match from {
         None => return Ok(Vec::new()),
         Some(Value::Object(by_name)) => by_name,

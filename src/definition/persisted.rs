@@ -62,7 +62,7 @@ pub fn keep_service(service: &Service) -> Value {
 pub fn read_service(content: Value) -> Result<Service, DefinitionError> {
     let mut file = Loose::new(content)?;
     let inner = file.object("Service")?;
-    let mut inner = inner.ok_or_else(|| DefinitionError::Shape("there is no Service".into()))?;
+    let mut inner = inner.ok_or_else(|| DefinitionError::Shape("missing field Service".into()))?;
     let name = inner.text("Service")?;
     let (service, _) = service::read(&mut inner, name)?;
     if service.id.is_empty() {
@@ -98,7 +98,7 @@ pub fn keep_check(check: &Check, definition: Option<&CheckDefinition>) -> Value 
 pub fn read_check(content: Value) -> Result<KeptCheck, DefinitionError> {
     let mut file = Loose::new(content)?;
     let inner = file.object("Check")?;
-    let mut inner = inner.ok_or_else(|| DefinitionError::Shape("there is no Check".into()))?;
+    let mut inner = inner.ok_or_else(|| DefinitionError::Shape("missing field Check".into()))?;
     let check = Check {
         id: inner.text("CheckID")?,
         name: inner.text("Name")?,

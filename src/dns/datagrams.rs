@@ -116,7 +116,7 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, ReplyPat
     let (socket, flags) = (socket.as_raw_fd(), MsgFlags::empty());
     let received = recvmsg::<SockaddrStorage>(socket, &mut parts, Some(&mut space), flags)?;
     let client = received.address.as_ref().and_then(client);
-    let client = client.ok_or_else(|| io::Error::other("a datagram without a sender"))?;
+    let client = client.ok_or_else(|| io::Error::other("datagram has no source address"))?;
     // Clear the interface index, because the response may have to leave through a different
     // interface than the query arrived on.
     let local = received.cmsgs()?.find_map(|message| match message {

@@ -37,8 +37,8 @@ pub enum DnsError {
     },
     /// The domain and datacenter would produce names longer than DNS allows.
     #[error(
-        "names of datacenter {datacenter} in domain {domain} are too long for DNS: a part has at \
-         most 63 bytes, and all of it 255; choose shorter ones, or no DNS with -dns-port=-1"
+        "names for datacenter {datacenter} in domain {domain} are too long for DNS: the limit is \
+         63 bytes per label and 255 per name; shorten them, or disable DNS with -dns-port=-1"
     )]
     Names {
         /// The domain.

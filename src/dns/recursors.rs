@@ -107,7 +107,7 @@ async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::
         }
     };
     if !is_answer(&own, &answer) {
-        return Err(io::Error::other("the answer is to another question"));
+        return Err(io::Error::other("the response does not match the query"));
     }
     let number = [0, 1].map(|at| question.get(at).copied().unwrap_or_default());
     Ok(with_id(&answer, number))

@@ -51,14 +51,14 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
         };
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
             if let Some(count) = crowded.tell() {
-                warn!(addr = %client, count, "dns connections closed, too many in all");
+                warn!(addr = %client, count, "dns connections rejected: limit reached");
             }
             continue;
         };
         let responder = Arc::clone(&responder);
         connections.spawn(async move {
             if let Err(error) = serve_connection(stream, &responder).await {
-                debug!(addr = %client, %error, "dns connection broken");
+                debug!(addr = %client, %error, "dns connection failed");
             }
             drop(slot);
         });

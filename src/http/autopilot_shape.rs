@@ -20,7 +20,7 @@ impl std::str::FromStr for GoDuration {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a duration; write it as 200ms, 10s or 1m30s");
+        let wrong = || format!("{text:?} is not a duration, such as 200ms, 10s or 1m30s");
         duration::parse(text).map(Self).ok_or_else(wrong)
     }
 }

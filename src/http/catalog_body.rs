@@ -240,7 +240,7 @@ fn ttl(text: &str) -> Result<Option<Duration>, Refusal> {
         return Ok(None);
     }
     let ttl = duration::parse(text).ok_or_else(|| {
-        let why = "write a number with its unit, such as 15s";
+        let why = "use a number with a unit, such as 15s";
         Refusal::failed(format!("Session TTL '{text}' invalid: {why}"))
     })?;
     if ttl.is_zero() {

@@ -34,7 +34,7 @@ pub(super) fn reject_cross_origin(method: &Method, headers: &HeaderMap) -> Resul
         return Ok(());
     }
     Err(Refusal::forbidden(
-        "Requests of other web pages may not change anything here",
+        "Cross-origin write requests are not allowed",
     ))
 }
 

@@ -174,7 +174,7 @@ fn endpoint_of(path: &str) -> Option<&'static Endpoint> {
 /// The response for an unknown path.
 fn unknown(path: &str) -> Response<Body> {
     let text = match path {
-        "/" => return Reply::text("Quorate agent: the API is below /v1/").into_response(),
+        "/" => return Reply::text("Quorate agent: the API is at /v1/").into_response(),
         _ if path.starts_with("/v1/") => "Invalid URL path: not a recognized HTTP API endpoint",
         _ => {
             "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'"

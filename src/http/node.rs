@@ -24,7 +24,7 @@ use crate::why::{Details, Report, ServerWord};
 
 /// The error for joining the agent's own address.
 pub(crate) const OWN_ADDRESS: &str =
-    "is this agent's own address, and joining oneself joins nobody; name another agent's";
+    "is this agent's own address; specify the address of another agent";
 
 /// Why a request failed. The message is sent to the client, and matches Consul's where Consul has
 /// an equivalent error.

@@ -118,7 +118,7 @@ impl Refusal {
     pub(super) fn slow() -> Self {
         Self::new(
             StatusCode::REQUEST_TIMEOUT,
-            "Request body did not arrive in time",
+            "Timed out reading the request body",
         )
     }
 
@@ -141,7 +141,7 @@ impl Refusal {
             reason: Some("stopping"),
             ..Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
-                "The agent is stopping; ask another one",
+                "The agent is stopping; retry with another agent",
             )
         }
     }

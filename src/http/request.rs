@@ -332,7 +332,7 @@ async fn collect(body: Body, limit: BodyLimit) -> Result<Bytes, Refusal> {
     let mut value = BytesMut::new();
     while let Some(chunk) = chunks.next().await {
         let chunk =
-            chunk.map_err(|error| Refusal::bad(format!("Request body ends early: {error}")))?;
+            chunk.map_err(|error| Refusal::bad(format!("Failed to read request body: {error}")))?;
         if value.len() + chunk.len() > limit.max {
             return Err(Refusal::too_large(None, limit));
         }

@@ -153,7 +153,7 @@ impl Api {
             let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
                 if let Some(count) = over_limit.tell() {
                     let addr = origin.0.map(tracing::field::display);
-                    warn!(addr, count, "http connections closed, too many in all");
+                    warn!(addr, count, "http connections rejected: limit reached");
                 }
                 continue;
             };
@@ -199,7 +199,7 @@ impl Api {
         };
         let max = self.context.node.http().max_conns_per_client;
         let Some(permit) = Clients::try_acquire(&self.clients, client, max) else {
-            debug!(addr = %client, "http connection refused, too many from this address");
+            debug!(addr = %client, "http connection rejected: per-client limit reached");
             if is_plain {
                 connection.try_send(TOO_MANY);
             }
@@ -230,7 +230,7 @@ impl Api {
             }
         };
         if let Err(error) = ended {
-            debug!(%error, "http connection broken");
+            debug!(%error, "http connection failed");
         }
     }
 

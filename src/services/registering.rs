@@ -179,7 +179,7 @@ impl Services {
         if exists == is_on {
             return Ok(());
         }
-        info!(target: "agent", service, is_on, "maintenance mode");
+        info!(target: "agent", service, is_on, "changing maintenance mode");
         if is_on {
             let files = vec![FileChange::check(&check, None)];
             let add = |table: &mut Table, at| table.set_check(check, None, Origin::Api, at);

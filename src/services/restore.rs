@@ -183,7 +183,7 @@ impl Services {
         read: fn(Value) -> Result<T, DefinitionError>,
     ) -> Vec<T> {
         let files = self.0.keeper.kept(folder).await.unwrap_or_else(|error| {
-            warn!(target: "agent", %error, folder, "registrations not restored");
+            warn!(target: "agent", %error, folder, "failed to read stored registrations");
             Vec::new()
         });
         let is_own = |name: &str| name.len() == files::name_of("").len();
@@ -194,7 +194,7 @@ impl Services {
             match found {
                 Ok(found) => all.push(found),
                 Err(error) => {
-                    warn!(target: "agent", %error, folder, file, "registration not restored");
+                    warn!(target: "agent", %error, folder, file, "skipping invalid registration");
                 }
             }
         }

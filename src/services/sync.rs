@@ -218,7 +218,7 @@ impl Services {
             state.compare_at = Some(next_comparison(catalogue.agents()));
             if !waited {
                 warn!(target: "agent.anti_entropy",
-                    "services and checks are not in the catalogue until all servers are upgraded");
+                    "cannot sync services and checks until all servers are upgraded");
             }
             return Ok(());
         }
@@ -237,7 +237,7 @@ impl Services {
         if refused != state.refused
             && let Some(error) = &refused
         {
-            error!(target: "agent.anti_entropy", %error, "refused by the catalogue");
+            error!(target: "agent.anti_entropy", %error, "catalogue rejected an update");
         }
         if refused.is_some() {
             state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);

@@ -33,13 +33,13 @@ pub enum ClientError {
         why: &'static str,
     },
     /// A KV key cannot be expressed as a URL path.
-    #[error("key {path:?} cannot be sent: in a URL, it would mean another path")]
+    #[error("key {path:?} cannot be sent: its URL would resolve to a different path")]
     Path {
         /// The path below the endpoint.
         path: String,
     },
     /// A token that cannot be sent in a header.
-    #[error("the token holds a character that cannot be sent in a header")]
+    #[error("the token contains a character that cannot be sent in a header")]
     Token,
     /// Sending the request or reading the response failed. The message matches Go's.
     #[error("{verb} \"{url}\": {why}")]
@@ -54,8 +54,9 @@ pub enum ClientError {
     /// The agent accepts connections but does not answer anything, for example because its process
     /// is stopped.
     #[error(
-        "{verb} \"{url}\": the agent at {addr} takes connections and has answered nothing for {seconds} s: \
-         see whether its process hangs or is stopped (state D or T in `ps`), and continue or restart it"
+        "{verb} \"{url}\": the agent at {addr} accepts connections but has not responded \
+         for {seconds} s: check whether its process is hung or stopped (state D or T in `ps`), \
+         and resume or restart it"
     )]
     Silent {
         /// The method: Get, Put, Post or Delete.
@@ -77,7 +78,7 @@ pub enum ClientError {
     },
     /// The response is not in the API's format, probably because another program listens at this
     /// address.
-    #[error("answer of {url} is not what the API gives: {why}")]
+    #[error("unexpected response from {url}: {why}")]
     Shape {
         /// The URL.
         url: String,
@@ -100,8 +101,8 @@ pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String
     }
     if let (Some(io), Some(path), true) = (io, socket, error.is_connect()) {
         return format!(
-            "dial unix {}: connect: {}; name the socket of a running agent, and see whether this user \
-             may write to it",
+            "dial unix {}: connect: {}; check that an agent is listening on this socket and that \
+             this user has write access to it",
             path.display(),
             io.kind()
         );
@@ -109,14 +110,14 @@ pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String
     match io {
         Some(io) if io.kind() == io::ErrorKind::ConnectionRefused => {
             format!(
-                "dial tcp {addr}: connect: connection refused; no agent's API is there: name that of a \
-                 running agent with -http-addr or CONSUL_HTTP_ADDR"
+                "dial tcp {addr}: connect: connection refused; check that the agent is running, \
+                 or set its address with -http-addr or CONSUL_HTTP_ADDR"
             )
         }
         _ if error.is_timeout() && error.is_connect() => {
             format!("dial tcp {addr}: i/o timeout")
         }
-        _ if error.is_timeout() => "no answer in time".to_owned(),
+        _ if error.is_timeout() => "request timed out".to_owned(),
         _ => cause.to_string(),
     }
 }
@@ -140,7 +141,7 @@ fn of_tls(error: &rustls::Error) -> String {
     use rustls::Error as E;
     match error {
         E::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "x509: certificate signed by unknown authority; name the file with its CA with -ca-file or \
+            "x509: certificate signed by unknown authority; specify the CA file with -ca-file or \
              CONSUL_CACERT"
                 .to_owned()
         }
@@ -148,14 +149,14 @@ fn of_tls(error: &rustls::Error) -> String {
             why @ (CertificateError::NotValidForName
             | CertificateError::NotValidForNameContext { .. }),
         ) => format!(
-            "x509: {why}; name one that it is for with -tls-server-name or CONSUL_TLS_SERVER_NAME"
+            "x509: {why}; set a matching name with -tls-server-name or CONSUL_TLS_SERVER_NAME"
         ),
         E::InvalidCertificate(why) => format!("x509: {why}"),
         E::InvalidMessage(_) => {
-            "http: server gave HTTP response to HTTPS client; write http:// before the address".to_owned()
+            "http: server gave HTTP response to HTTPS client; use an http:// address".to_owned()
         }
         E::AlertReceived(AlertDescription::CertificateRequired) => {
-            "remote error: tls: certificate required; name one with -client-cert and -client-key, or \
+            "remote error: tls: certificate required; set one with -client-cert and -client-key, or \
              CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY"
                 .to_owned()
         }

@@ -426,7 +426,7 @@ async fn read(mut answer: Response) -> Result<Bytes, String> {
         .map_err(|error| innermost(&error, None))?
     {
         if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
-            return Err(format!("answer is longer than {RESPONSE_BYTES_MAX} bytes"));
+            return Err(format!("response exceeds {RESPONSE_BYTES_MAX} bytes"));
         }
         body.extend_from_slice(&chunk);
     }

@@ -31,17 +31,17 @@ pub(super) fn parse_address(address: &str, wants_tls: bool) -> Result<Target, Cl
     if socket.as_ref().is_some_and(|path| !path.is_absolute()) {
         return Err(wrong(
             address,
-            "write the whole path, as in unix:///run/consul.sock",
+            "use an absolute path, such as unix:///run/consul.sock",
         ));
     }
     let url = Url::parse(&text).map_err(|_not_a_url| wrong(address, ADDRESS_HINT))?;
     if url.query().is_some() || url.fragment().is_some() || !url.username().is_empty() {
-        return Err(wrong(address, "write host:port and nothing more"));
+        return Err(wrong(address, "remove the user, query or fragment"));
     }
     Ok(Target { base: url, socket })
 }
 
-const ADDRESS_HINT: &str = "write host:port, http://host:port, https://host:port or unix:///path";
+const ADDRESS_HINT: &str = "use host:port, http://host:port, https://host:port or unix:///path";
 
 fn wrong(address: &str, why: &'static str) -> ClientError {
     ClientError::Address {

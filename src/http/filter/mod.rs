@@ -37,7 +37,7 @@ const GROUPS_MAX: usize = 32;
 /// Why an expression is invalid, or does not fit the objects that it is applied to.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FilterError {
-    #[error("an expression has at most {BYTES_MAX} bytes, this one has {0}")]
+    #[error("expression is too long: {0} bytes, at most {BYTES_MAX} bytes are allowed")]
     Long(usize),
     #[error("parentheses and `not` are nested more than {DEPTH_MAX} deep")]
     Deep,
@@ -54,7 +54,7 @@ pub(super) enum FilterError {
     Pattern { pattern: String, why: String },
     #[error("Selector {0:?} is not valid")]
     Selector(String),
-    #[error("{operator} has no meaning for {selector:?}, which is {kind}")]
+    #[error("{operator} cannot be applied to {selector:?}, which is {kind}")]
     Kind {
         selector: String,
         operator: &'static str,

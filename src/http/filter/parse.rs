@@ -133,7 +133,7 @@ impl Parser {
         match compiled {
             Ok(compiled) if compiled.captures_len() > GROUPS_MAX => Err(FilterError::Pattern {
                 pattern,
-                why: format!("more than {GROUPS_MAX} groups, write (?:...)"),
+                why: format!("more than {GROUPS_MAX} groups; use (?:...) instead"),
             }),
             Ok(compiled) => Ok(compiled),
             Err(error) => Err(FilterError::Pattern {
@@ -149,7 +149,7 @@ impl Parser {
         }
         let expected = match keyword {
             "empty" => "`empty` or `not empty`",
-            _ => "an operator: `==`, `!=`, `in`, `contains`, `is empty`, `matches`, or with `not`",
+            _ => "an operator: `==`, `!=`, `in`, `contains`, `is empty`, `matches`, or a negation",
         };
         Err(unexpected(expected, self.tokens.peek()))
     }

@@ -96,11 +96,11 @@ fn what_is_no_expression_says_where_it_is_wrong() {
         ),
         (
             "Status is empty",
-            "`is empty` has no meaning for \"Status\", which is a number",
+            "`is empty` cannot be applied to \"Status\", which is a number",
         ),
         (
             "Tags == x",
-            "`==` has no meaning for \"Tags\", which is a map",
+            "`==` cannot be applied to \"Tags\", which is a map",
         ),
         (&deep, "nested more than 32 deep"),
         (&long, "at most 8192 bytes"),

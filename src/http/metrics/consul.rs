@@ -28,13 +28,17 @@ pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
             "false" => 0.0,
             number => number.parse().ok()?,
         };
-        let help = format!("The value {key} of the group {group} of `quorate info`");
+        let help = format!("The value of {group}.{key} in `quorate info`");
         Some(Gauge::new(name, value, &help))
     });
     let mut all: Vec<Gauge> = from_info.collect();
     for (kind, count) in node.state_counts() {
         let count = u32::try_from(count).map_or(f64::INFINITY, f64::from);
-        let gauge = Gauge::new(&format!("state.{kind}"), count, "Entries in the state");
+        let gauge = Gauge::new(
+            &format!("state.{kind}"),
+            count,
+            "Entries in the state store",
+        );
         all.push(gauge.with("datacenter", datacenter));
     }
     let members = node.members();

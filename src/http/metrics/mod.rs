@@ -96,13 +96,13 @@ fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
     let reasons = Reason::ALL.iter().map(|reason| {
         let value = flag(*reason == report.said.reason);
-        gauge("why", value, "1 for the reason code that holds").with("code", reason.code())
+        gauge("why", value, "1 for the current reason code").with("code", reason.code())
     });
     let mut all: Vec<Gauge> = reasons.collect();
     let held = report.held.as_secs_f64();
     let [live, ready, formed] = [report.is_live, report.is_ready(), report.is_formed].map(flag);
     all.extend([
-        gauge("why_seconds", held, "Seconds that the reason code has held"),
+        gauge("why_seconds", held, "Seconds since the reason code changed"),
         gauge("live", live, "1 if the main loop is running"),
         gauge("ready", ready, "1 if the agent serves requests"),
         gauge("formed", formed, "1 if the agent is in a cluster"),
@@ -113,7 +113,7 @@ fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     {
         for (name, text) in values {
             if let Ok(value) = text.parse() {
-                let about = format!("The value {name} of the group {group} of `quorate info`");
+                let about = format!("The value of {group}.{name} in `quorate info`");
                 all.push(gauge(&format!("{group}.{name}"), value, &about));
             }
         }

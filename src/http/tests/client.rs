@@ -24,7 +24,7 @@ fn client(addr: SocketAddr) -> Client {
 }
 
 /// The ways to write an address.
-const WAYS: &str = "write host:port, http://host:port, https://host:port or unix:///path";
+const WAYS: &str = "use host:port, http://host:port, https://host:port or unix:///path";
 
 #[tokio::test]
 async fn an_answer_is_read_as_its_shape() {
@@ -66,8 +66,8 @@ async fn an_agent_that_is_not_there_is_named() {
     let sent = client(addr).get("/v1/agent/members", "", &params).await;
     let text = format!(
         "Get \"http://{addr}/v1/agent/members?segment=_all&stale\": dial tcp {addr}: connect: \
-         connection refused; no agent's API is there: name that of a running agent with -http-addr or \
-         CONSUL_HTTP_ADDR"
+         connection refused; check that the agent is running, \
+         or set its address with -http-addr or CONSUL_HTTP_ADDR"
     );
     assert_eq!(sent.unwrap_err().to_string(), text);
 }
@@ -81,7 +81,7 @@ async fn something_else_that_listens_there_is_not_taken_for_an_agent() {
     let got = client(addr).get("/v1/agent/members", "", &[]).await;
     let read: Result<Vec<MemberJson>, ClientError> = got.unwrap().json();
     let text = read.unwrap_err().to_string();
-    assert!(text.contains("is not what the API gives"), "{text}");
+    assert!(text.contains("unexpected response from"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -92,9 +92,9 @@ async fn an_agent_that_takes_the_connection_and_is_silent_is_given_up_with_what_
     let begun = Instant::now();
     let sent = client(addr).get("/v1/agent/why", "", &[]).await;
     let text = format!(
-        "Get \"http://{addr}/v1/agent/why\": the agent at {addr} takes connections and has answered \
-         nothing for 12 s: see whether its process hangs or is stopped (state D or T in `ps`), and \
-         continue or restart it"
+        "Get \"http://{addr}/v1/agent/why\": the agent at {addr} accepts connections but has not responded \
+         for 12 s: check whether its process is hung or stopped (state D or T in `ps`), \
+         and resume or restart it"
     );
     assert_eq!(sent.unwrap_err().to_string(), text);
     assert_eq!(begun.elapsed().as_secs(), 12);
@@ -126,18 +126,18 @@ fn an_address_that_cannot_be_spoken_to_is_refused_with_what_to_write() {
     for (address, why) in [
         (
             "unix://run/agent.sock",
-            "write the whole path, as in unix:///run/consul.sock",
+            "use an absolute path, such as unix:///run/consul.sock",
         ),
         ("ftp://127.0.0.1", WAYS),
         ("127.0.0.1:port", WAYS),
         ("", WAYS),
         (
             "user:secret@127.0.0.1:8500",
-            "write host:port and nothing more",
+            "remove the user, query or fragment",
         ),
         (
             "http://127.0.0.1:8500/?a",
-            "write host:port and nothing more",
+            "remove the user, query or fragment",
         ),
     ] {
         match Client::new(Some(address), None) {

@@ -255,7 +255,7 @@ async fn members_are_filtered_by_an_expression_or_it_is_told_what_is_wrong_with_
         assert_eq!((seen.status, members.len()), (200, count), "{filter}");
     }
     let text = "Failed to create boolean expression evaluator: expected an operator: `==`, `!=`, `in`, \
-                `contains`, `is empty`, `matches`, or with `not`, found the end";
+                `contains`, `is empty`, `matches`, or a negation, found the end";
     assert_rows(&served, &[("GET /v1/agent/members?filter=Name", 400, text)]).await;
 }
 

@@ -42,8 +42,8 @@ const SCRIPT: &[&str] = &[
 ];
 
 /// The response body for requests to the web UI while it is disabled.
-const OFF: &str = "The web page is off. Turn it on with `-ui`, or with `ui_config { enabled = true }` \
-                   in a file, and start the agent again.";
+const OFF: &str = "The web UI is disabled. Enable it with `-ui`, or with \
+    `ui_config { enabled = true }` in a configuration file, and restart the agent.";
 
 /// The agent's web UI, a single HTML page.
 #[derive(Debug)]

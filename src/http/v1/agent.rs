@@ -71,7 +71,7 @@ pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> Hand
 pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> HandlerResult {
     let force = request.params.has("force");
     let leaving = tokio::spawn(async move { context.node.leave(force).await });
-    let interrupted = |error| Refusal::failed(format!("leaving broke off: {error}"));
+    let interrupted = |error| Refusal::failed(format!("the leave was interrupted: {error}"));
     let stages = leaving.await.map_err(interrupted)??;
     Ok(if request.params.has("stages") {
         Reply::text(stages.join("\n"))

@@ -63,7 +63,7 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
     let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
     let definition = ServiceDefinition::read(request.into_object().await?)?;
     if definition.wants_sidecar {
-        let text = "Invalid SidecarService: there is no service mesh; register without it";
+        let text = "Invalid SidecarService: service mesh is not supported; remove this field";
         return Err(Refusal::bad(text));
     }
     let services = context.services()?;

@@ -82,7 +82,7 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
     if event.payload.len() > PAYLOAD_BYTES_MAX {
         let len = event.payload.len();
         return Err(Refusal::too_many(format!(
-            "The payload of an event has at most {PAYLOAD_BYTES_MAX} bytes, this one has {len}"
+            "Event payload is too large ({len} > {PAYLOAD_BYTES_MAX} bytes)"
         )));
     }
     write(&context, Command::FireEvent(event.clone())).await?;

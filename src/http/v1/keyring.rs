@@ -55,7 +55,7 @@ fn check_params(request: &ApiRequest) -> Result<bool, Refusal> {
         return Err(Refusal::bad(text));
     }
     let text = match parse_switch(request.params.non_empty("local-only").unwrap_or("false")) {
-        None => "Error parsing local-only: write true or false",
+        None => "Error parsing local-only: use true or false",
         Some(true) if request.method != Method::GET => {
             "Invalid use of local-only: local-only can only be set for list requests"
         }

@@ -22,14 +22,16 @@ type Sample = (String, u64);
 /// Serves the profile that the path names.
 pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     if !context.node.http().enable_debug {
-        return Err(Refusal::not_found("Profiles need enable_debug = true"));
+        return Err(Refusal::not_found("Profiling requires enable_debug = true"));
     }
     let unreadable = |error| Refusal::failed(format!("cannot read /proc/self: {error}"));
     let profile = match request.rest.as_str() {
         "profile" => {
             let seconds = request.params.number("seconds")?.unwrap_or(30);
             if seconds > SECONDS_MAX {
-                return Err(Refusal::bad(format!("seconds is at most {SECONDS_MAX}")));
+                return Err(Refusal::bad(format!(
+                    "seconds must be at most {SECONDS_MAX}"
+                )));
             }
             let before = threads().map_err(unreadable)?;
             context

@@ -73,7 +73,7 @@ async fn receive(body: Body) -> Result<Vec<u8>, Refusal> {
     let stalled = |_elapsed| Refusal::slow();
     while let Some(chunk) = timeout(STALL_MAX, chunks.next()).await.map_err(stalled)? {
         let chunk =
-            chunk.map_err(|error| Refusal::bad(format!("Request body ends early: {error}")))?;
+            chunk.map_err(|error| Refusal::bad(format!("Failed to read request body: {error}")))?;
         if compressed.len() + chunk.len() > ARCHIVE_BYTES_MAX {
             let text = format!("Snapshot too large, max size: {ARCHIVE_BYTES_MAX} bytes");
             return Err(Refusal::too_many(text));

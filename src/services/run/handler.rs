@@ -30,7 +30,7 @@ pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<
 }
 
 async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, String> {
-    let (program, rest) = args.split_first().ok_or("no program is named")?;
+    let (program, rest) = args.split_first().ok_or("no command specified")?;
     let spawned = command(program, rest)
         .env("CONSUL_INDEX", index.to_string())
         .stdin(Stdio::piped())
@@ -49,7 +49,7 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
     let said = said.text_with_count();
     match ended {
         Ok(status) if status.success() => Ok(said),
-        Ok(status) => Err(format!("{program:?} ended with {status}: {said}")),
+        Ok(status) => Err(format!("{program:?} failed with {status}: {said}")),
         Err(error) => Err(format!("wait for {program:?}: {error}")),
     }
 }
@@ -76,7 +76,7 @@ async fn send(
     let told = timeout(within, http::run(&request, &tls, OUTPUT_MAX)).await;
     let Ok(Outcome { health, output }) = told else {
         let within = duration::format(within);
-        return Err(format!("no answer within {within}"));
+        return Err(format!("timed out after {within}"));
     };
     if health == Health::Passing {
         Ok(output)

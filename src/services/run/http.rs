@@ -53,8 +53,8 @@ async fn request(
     method: &str,
     tls: &Connector,
 ) -> Result<RequestBuilder, String> {
-    let wrong = |what: &str| format!("{what} of the check cannot be used");
-    let mut url = Url::parse(&http.url).map_err(|error| format!("parse the address: {error}"))?;
+    let wrong = |what: &str| format!("{what} of the check is invalid");
+    let mut url = Url::parse(&http.url).map_err(|error| format!("invalid URL: {error}"))?;
     let method = Method::from_bytes(method.as_bytes()).map_err(|_no_token| wrong("the method"))?;
     let config = tls.config(http.tls.skips_verify);
     let mut builder = Client::builder()

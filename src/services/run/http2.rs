@@ -77,8 +77,8 @@ pub(super) async fn health(target: &str, with: Option<&ProbeTls>, tls: &Connecto
                 return Ok(state);
             }
             if is_over || body.len() > PAYLOAD_MAX {
-                let text = "the answer holds no state; does it serve grpc.health.v1.Health, and know \
-                            the service that was asked for?";
+                let text = "the response has no serving status; check that the server implements \
+                    grpc.health.v1.Health for the requested service";
                 return Err(text.to_owned());
             }
         }
@@ -126,7 +126,7 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
     let len = u32::from_be_bytes([0, high, middle, low]);
     let len = usize::try_from(len).unwrap_or(usize::MAX);
     if len > PAYLOAD_MAX {
-        return Err("the answer is not HTTP/2".to_owned());
+        return Err("the response is not HTTP/2".to_owned());
     }
     let mut payload = vec![0; len];
     let read = from.read_exact(&mut payload).await;

@@ -195,7 +195,7 @@ impl Resources {
                 | Probe::Docker { .. }
                 | Probe::OsService { .. }) => {
                     let kind = probe.kind();
-                    Outcome::critical(format!("checks of type {kind} are not run by this agent"))
+                    Outcome::critical(format!("checks of type {kind} are not supported"))
                 }
             }
         };
@@ -207,7 +207,7 @@ impl Resources {
         timeout(time_limit, probing)
             .await
             .unwrap_or_else(|_elapsed| {
-                Outcome::critical(format!("no answer within {} s", time_limit.as_secs_f64()))
+                Outcome::critical(format!("timed out after {} s", time_limit.as_secs_f64()))
             })
     }
 }

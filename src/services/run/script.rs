@@ -15,7 +15,7 @@ use crate::types::{Health, duration};
 /// Runs a program to completion. On timeout, kills its whole process group.
 pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Outcome {
     let Some((program, rest)) = args.split_first() else {
-        return Outcome::critical("no program is named");
+        return Outcome::critical("no command specified");
     };
     let mut child = match command(program, rest).stdin(Stdio::null()).spawn() {
         Ok(child) => child,

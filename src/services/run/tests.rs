@@ -178,7 +178,7 @@ async fn a_server_of_grpc_says_how_it_is() {
             "serving status: NOT_SERVING",
         ),
         (body(&[]), Health::Critical, "serving status: UNKNOWN"),
-        (over, Health::Critical, "holds no state"),
+        (over, Health::Critical, "has no serving status"),
         (frame(3, 0, 1, &[0; 4]), Health::Critical, "reset"),
         (
             b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(),
