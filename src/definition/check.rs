@@ -120,16 +120,16 @@ impl Fields {
                 .unwrap_or_default(),
             output_max: from.number("OutputMaxSize")?.unwrap_or(0),
         };
-        // These fields are accepted but ignored: there are no ACLs, and the proxy fields are not
-        // meant to be set by users.
-        for idle in ["Token", "ProxyHTTP", "ProxyGRPC"] {
-            drop(from.take(idle));
+        // Accept and ignore these fields. `Token` has no use without ACLs, and the two proxy fields
+        // are internal to Consul's service mesh.
+        for ignored in ["Token", "ProxyHTTP", "ProxyGRPC"] {
+            drop(from.take(ignored));
         }
         reject_unknown_fields(from)?;
         Ok(fields)
     }
 
-    /// Whether no field is set, as in the field `Check` of a service without a check.
+    /// Whether no field is set. Clients send such an empty `Check` for a service that has no check.
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
     }

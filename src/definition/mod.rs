@@ -14,7 +14,7 @@ mod tests;
 mod watch;
 
 pub use check::{CheckDefinition, RunLimits};
-pub use persisted::{KeptCheck, keep_check, keep_service, read_check, read_service};
+pub use persisted::{StoredCheck, encode_check, encode_service, read_check, read_service};
 pub use probe::{HttpProbe, Probe, ProbeTls};
 pub use service::ServiceDefinition;
 pub use watch::{Handler, Question, Seen, WatchDefinition, Watched};

@@ -13,7 +13,7 @@ use crate::types::{Check, Health, Loose, Service};
 
 /// A check from the data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptCheck {
+pub struct StoredCheck {
     /// The check, with the state that it had when it was registered.
     pub check: Check,
     /// How the check is run; `None` for a check that is never run, such as the maintenance mode
@@ -22,7 +22,7 @@ pub struct KeptCheck {
 }
 
 /// Serializes a service for its file in the data directory.
-pub fn keep_service(service: &Service) -> Value {
+pub fn encode_service(service: &Service) -> Value {
     let object = |text: &str| serde_json::from_str(text).unwrap_or_else(|_empty| json!({}));
     let tagged = service.tagged_addresses.iter().map(|(name, tagged)| {
         let address = json!({"Address": tagged.address, "Port": tagged.port});
@@ -72,7 +72,7 @@ pub fn read_service(content: Value) -> Result<Service, DefinitionError> {
 }
 
 /// Serializes a check for its file in the data directory.
-pub fn keep_check(check: &Check, definition: Option<&CheckDefinition>) -> Value {
+pub fn encode_check(check: &Check, definition: Option<&CheckDefinition>) -> Value {
     json!({
         "Check": {
             "CheckID": check.id,
@@ -95,7 +95,7 @@ pub fn keep_check(check: &Check, definition: Option<&CheckDefinition>) -> Value 
 ///
 /// # Errors
 /// The content isn't a check.
-pub fn read_check(content: Value) -> Result<KeptCheck, DefinitionError> {
+pub fn read_check(content: Value) -> Result<StoredCheck, DefinitionError> {
     let mut file = Loose::new(content)?;
     let inner = file.object("Check")?;
     let mut inner = inner.ok_or_else(|| DefinitionError::Shape("missing field Check".into()))?;
@@ -117,7 +117,7 @@ pub fn read_check(content: Value) -> Result<KeptCheck, DefinitionError> {
     }
     let Some(inner) = file.object("ChkType")? else {
         let definition = None;
-        return Ok(KeptCheck { check, definition });
+        return Ok(StoredCheck { check, definition });
     };
     let fields = Fields::read(inner)?;
     fields.validate().map_err(DefinitionError::invalid)?;
@@ -127,7 +127,7 @@ pub fn read_check(content: Value) -> Result<KeptCheck, DefinitionError> {
     definition.notes.clone_from(&check.notes);
     definition.service_id.clone_from(&check.service_id);
     let definition = Some(definition);
-    Ok(KeptCheck { check, definition })
+    Ok(StoredCheck { check, definition })
 }
 
 /// The definition in the format of Consul's API. Durations are integers in nanoseconds.

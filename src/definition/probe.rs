@@ -7,7 +7,7 @@ use std::time::Duration;
 pub enum Probe {
     /// The application reports the check's state itself, and must report again within this time.
     Ttl(Duration),
-    /// The status code of an HTTP response.
+    /// Sends an HTTP request. The response's status code determines the state.
     Http(HttpProbe),
     /// Whether a TCP connection can be opened.
     Tcp {
@@ -16,7 +16,7 @@ pub enum Probe {
         /// If set, a TLS handshake must succeed too.
         tls: Option<ProbeTls>,
     },
-    /// Whether a UDP datagram is refused.
+    /// Sends a UDP datagram, and fails if the port is reported as unreachable.
     Udp {
         /// Host and port.
         address: String,

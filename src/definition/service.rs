@@ -59,8 +59,8 @@ impl ServiceDefinition {
     }
 }
 
-/// Consumes all service fields of an object except the name and checks. Also returns whether the
-/// service requests a sidecar proxy.
+/// Parses a service and removes the parsed fields from `from`. The caller parses the name and the
+/// checks. The returned flag is true if the service requests a sidecar proxy.
 pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), DefinitionError> {
     let id = from.text("ID")?;
     let (connect, wants_sidecar) = connect(from)?;
@@ -80,8 +80,8 @@ pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), De
         connect,
         locality: locality(from)?,
     };
-    // The token is ignored, because there are no ACLs. Namespace and partition fields are not
-    // consumed, so definitions that set them are rejected.
+    // Ignore the ACL token, because ACLs are not supported. `Namespace` and `Partition` are
+    // deliberately left unread, so that they are rejected as unknown fields.
     drop(from.take("Token"));
     add_tagged_addresses(&mut service);
     Ok((service, wants_sidecar))

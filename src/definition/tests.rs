@@ -182,7 +182,7 @@ fn every_kind_is_told_apart_and_comes_back_from_the_data_directory() {
         assert_eq!(definition.limits.before_warning, 3);
         assert_eq!(definition.deregister_after, Duration::from_mins(1));
         let registered = definition.check();
-        let kept = read_check(keep_check(&registered, Some(&definition))).unwrap();
+        let kept = read_check(encode_check(&registered, Some(&definition))).unwrap();
         assert_eq!(kept.check, registered);
         assert_eq!(kept.definition, Some(definition));
     }
@@ -196,7 +196,7 @@ fn a_service_comes_back_from_the_data_directory() {
         "Locality": {"Region": "eu", "Zone": "a"}, "TaggedAddresses": {"lan": {"Address": "h"}},
     });
     let service = service(body).unwrap().service;
-    assert_eq!(read_service(keep_service(&service)), Ok(service));
+    assert_eq!(read_service(encode_service(&service)), Ok(service));
     assert!(read_service(json!({"Token": ""})).is_err());
 }
 

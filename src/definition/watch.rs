@@ -40,7 +40,7 @@ pub struct Watched {
     pub datacenter: String,
 }
 
-/// The API request that a watch repeats, without the `index` parameter for blocking.
+/// The API request that a watch sends repeatedly. The caller adds `?index` to make it block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     /// The endpoint.
@@ -159,7 +159,8 @@ impl Seen {
     }
 }
 
-/// Returns the events after the event with index `known`, or all events if it is no longer listed.
+/// Drops the user events that the watch has already delivered. `known` is the index of the last one
+/// delivered. If that event is no longer in the list, all events count as new.
 fn since(known: u64, events: Value) -> Value {
     let Value::Array(events) = events else {
         return events;

@@ -47,8 +47,8 @@ impl Limits {
     }
 }
 
-/// Encodes a response with as many records as fit. The first record is sent whatever its size, as
-/// Consul does: many clients accept more than they advertise.
+/// Encodes a response with as many records as fit. The first record is sent even if it exceeds the
+/// size limit, as in Consul, because many clients accept larger responses than they advertise.
 ///
 /// # Errors
 /// A record that cannot be encoded.

@@ -30,7 +30,7 @@ use tokio::task::JoinError;
 
 /// Maximum size of a query, in bytes. A name has at most 255 bytes and EDNS options are short, so
 /// real queries are much smaller.
-const QUESTION_BYTES_MAX: usize = 4_096;
+const QUERY_BYTES_MAX: usize = 4_096;
 
 /// The transport that a query came over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

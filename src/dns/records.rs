@@ -109,8 +109,9 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
     }
 }
 
-/// Builds one record per distinct IP address. Falls back to a CNAME only if there are none, because
-/// a CNAME must not coexist with other records for the same name.
+/// Builds one record per distinct IP address. An instance whose address is a host name needs a
+/// CNAME, and DNS forbids other records beside a CNAME. So such an instance is returned only if
+/// there are no address records.
 fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let mut seen = HashSet::new();

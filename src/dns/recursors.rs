@@ -16,14 +16,14 @@ use super::{Transport, tcp};
 use crate::config::{DnsConfig, RecursorStrategy};
 use crate::host::descriptor_share;
 
-/// Maximum number of queries forwarded concurrently; further queries wait. Each uses a socket, so
-/// the limit is also capped at a twelfth of the file descriptors. The value is an estimate, far
-/// above one second's worth of queries, and should be reached only if a recursor hangs.
+/// Maximum number of queries forwarded concurrently; further queries wait. The value is an estimate
+/// that should be reached only if a recursor hangs. Each query uses a socket, so the effective
+/// limit is at most a twelfth of the process's file descriptor limit.
 const IN_FLIGHT_MAX: usize = 256;
 /// Length of a DNS header, in bytes.
 const HEADER_BYTES: usize = 12;
-/// Mask for the response code in the fourth byte of the header. Any code except the two below
-/// causes the next recursor to be tried.
+/// Bit mask for the response code in the fourth byte of the DNS header. If a recursor returns any
+/// code except the two below, the next recursor is tried.
 const CODE: u8 = 0b1111;
 const NO_ERROR: u8 = 0;
 const NO_SUCH_NAME: u8 = 3;
@@ -94,8 +94,8 @@ fn is_usable(answer: &[u8]) -> bool {
     matches!(code, Some(NO_ERROR | NO_SUCH_NAME))
 }
 
-/// Sends the query with a new random ID, so that a client that knows the ID of its own query cannot
-/// forge the response.
+/// Sends a query to one recursor. The message ID is replaced with a random one, because the client
+/// knows the original ID and could use it to forge the recursor's response.
 async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
     let own = with_id(question, rand::random());
     let answer = match transport {

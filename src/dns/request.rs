@@ -8,7 +8,7 @@ use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 pub(super) enum Fault {
     /// The message isn't a query. It is dropped, because otherwise two servers could respond to
     /// each other forever.
-    NoQuestion,
+    NotAQuery,
     /// The query is rejected, and the client gets this error code.
     Refused(ResponseCode),
 }
@@ -17,17 +17,17 @@ pub(super) enum Fault {
 /// memory for as many records as the header claims.
 pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
     let &[_, _, flags, _, q0, q1, a0, a1, n0, n1, r0, r1, ..] = packet else {
-        return Err(Fault::NoQuestion);
+        return Err(Fault::NotAQuery);
     };
-    if flags & IS_ANSWER != 0 {
-        return Err(Fault::NoQuestion);
+    if flags & IS_RESPONSE != 0 {
+        return Err(Fault::NotAQuery);
     }
-    if flags & OPERATION != 0 {
+    if flags & OPCODE != 0 {
         return Err(Fault::Refused(ResponseCode::NotImp));
     }
     let counts = [[q0, q1], [a0, a1], [n0, n1], [r0, r1]].map(u16::from_be_bytes);
-    // Require one question and no answers. Allow one authority record, which a zone transfer (IXFR)
-    // query has, and two additional records, for EDNS and a signature.
+    // A query has one question and no answers. A zone transfer (IXFR) query also has one authority
+    // record. EDNS and a signature may each add one additional record.
     if !matches!(counts, [1, 0, 0..=1, 0..=2]) {
         return Err(Fault::Refused(ResponseCode::FormErr));
     }
@@ -36,8 +36,8 @@ pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
 
 /// Bits of the third byte of the header: QR (this is a response), the opcode, and RD (recursion
 /// desired).
-const IS_ANSWER: u8 = 0b1000_0000;
-const OPERATION: u8 = 0b0111_1000;
+const IS_RESPONSE: u8 = 0b1000_0000;
+const OPCODE: u8 = 0b0111_1000;
 const RECURSION_DESIRED: u8 = 0b0000_0001;
 
 /// Builds a header-only error response, without decoding the query.
@@ -45,7 +45,7 @@ pub(super) fn refusal(packet: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     let &[id0, id1, flags, ..] = packet else {
         return None;
     };
-    let flags = IS_ANSWER | flags & (OPERATION | RECURSION_DESIRED);
+    let flags = IS_RESPONSE | flags & (OPCODE | RECURSION_DESIRED);
     Some(vec![id0, id1, flags, code.low(), 0, 0, 0, 0, 0, 0, 0, 0])
 }
 
@@ -82,8 +82,8 @@ mod tests {
 
     #[test]
     fn what_is_no_question_gets_no_answer() {
-        for packet in [vec![], vec![0; 11], header(IS_ANSWER, [1, 0, 0, 0])] {
-            assert_eq!(read(&packet), Err(Fault::NoQuestion), "{packet:?}");
+        for packet in [vec![], vec![0; 11], header(IS_RESPONSE, [1, 0, 0, 0])] {
+            assert_eq!(read(&packet), Err(Fault::NotAQuery), "{packet:?}");
         }
     }
 

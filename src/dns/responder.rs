@@ -52,7 +52,7 @@ impl Responder {
     pub(super) async fn respond(&self, packet: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let request = match request::read(packet) {
             Ok(request) => request,
-            Err(Fault::NoQuestion) => return None,
+            Err(Fault::NotAQuery) => return None,
             Err(Fault::Refused(code)) => return request::refusal(packet, code),
         };
         let query = request.queries.first()?;

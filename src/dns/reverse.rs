@@ -26,8 +26,9 @@ struct Reading {
 }
 
 impl Names {
-    /// Looks up the name of an address, calling `read` to fetch all names. If a concurrent lookup
-    /// has completed a fetch that started after this call did, its result is reused instead.
+    /// Looks up the name of an address. `read` fetches all names from the catalogue. It is skipped
+    /// if another lookup fetched them while this one was waiting, provided that fetch began after
+    /// this call and so is not stale.
     ///
     /// # Errors
     /// Returns the errors of `read`.

@@ -2,8 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`. Kinds that
-/// only Consul supports are listed too, so that `web.query.consul` isn't parsed as something else.
+/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`. The list
+/// includes Consul's kinds that Quorate lacks, such as `query`, so that such names get NXDOMAIN
+/// instead of being misread.
 const KINDS: &[&str] = &[
     "service", "node", "addr", "query", "connect", "virtual", "ingress",
 ];
@@ -68,8 +69,8 @@ fn service(parts: &[String]) -> Target {
     if let [name, tag] = parts
         && let (Some(name), Some(tag)) = (name.strip_prefix('_'), tag.strip_prefix('_'))
     {
-        // In `_web._tcp`, the second label is the protocol that RFC 2782 requires. Most clients
-        // write `tcp`, so treat any other word there as a service tag.
+        // In `_web._tcp`, `tcp` is only the protocol label that RFC 2782 requires. Any other word
+        // in its place is a service tag, as in `_web._primary`.
         let tag = Some(tag).filter(|tag| !["tcp", ""].contains(tag));
         return Target::Service {
             name: name.to_owned(),
@@ -89,7 +90,7 @@ fn address(parts: &[String]) -> Target {
     let [digits] = parts else {
         return Target::Nothing;
     };
-    // `from_str_radix` would accept a sign as well.
+    // Check the digits first, because `from_str_radix` would also accept a leading `+`.
     if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Target::Nothing;
     }

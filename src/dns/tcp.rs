@@ -13,12 +13,11 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::responder::Responder;
-use super::{QUESTION_BYTES_MAX, Transport, propagate_panic};
+use super::{QUERY_BYTES_MAX, Transport, propagate_panic};
 use crate::host::{Refused, descriptor_share};
 
-/// Maximum number of open connections, also capped at a twelfth of the file descriptors. Excess
-/// connections are closed. The value is an estimate: resolvers mostly use UDP and need few
-/// connections.
+/// Maximum number of open connections; further ones are closed. The value is an estimate: resolvers
+/// mostly use UDP. The effective limit is at most a twelfth of the process's file descriptor limit.
 const CONNECTIONS_MAX: usize = 500;
 /// Timeout for an idle connection and for writing a response. The value is an estimate: resolvers
 /// send their query immediately and reconnect when needed.
@@ -30,7 +29,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share() / 4)));
     let mut connections = JoinSet::new();
-    let (mut refused, mut crowded) = (Refused::default(), Refused::default());
+    let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
     loop {
         let accepted = tokio::select! {
             Some(ended) = connections.join_next() => {
@@ -50,7 +49,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
             }
         };
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
-            if let Some(count) = crowded.tell() {
+            if let Some(count) = over_limit.tell() {
                 warn!(addr = %client, count, "dns connections rejected: limit reached");
             }
             continue;
@@ -68,7 +67,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
 /// Answers one query after the other until the client closes the connection.
 async fn serve_connection(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    while let Ok(question) = timeout(IO_TIMEOUT, read(&mut stream, QUESTION_BYTES_MAX)).await {
+    while let Ok(question) = timeout(IO_TIMEOUT, read(&mut stream, QUERY_BYTES_MAX)).await {
         let Some(answer) = responder
             .load_full()
             .respond(&question?, Transport::Tcp)

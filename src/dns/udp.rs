@@ -15,7 +15,7 @@ use tracing::{debug, warn};
 
 use super::datagrams::{Datagrams, ReplyPath};
 use super::responder::Responder;
-use super::{QUESTION_BYTES_MAX, Transport, propagate_panic, request};
+use super::{QUERY_BYTES_MAX, Transport, propagate_panic, request};
 use crate::host::Refused;
 
 /// Maximum number of queries waiting for a server or a recursor. Further queries get SERVFAIL, so
@@ -34,7 +34,7 @@ pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>)
     let slots = Arc::new(Semaphore::new(WAITING_MAX));
     let mut waiting = JoinSet::new();
     let mut failed = Refused::default();
-    let mut buffer = vec![0; QUESTION_BYTES_MAX];
+    let mut buffer = vec![0; QUERY_BYTES_MAX];
     loop {
         let received = tokio::select! {
             Some(ended) = waiting.join_next() => {

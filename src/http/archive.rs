@@ -20,8 +20,8 @@ const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
 
-/// Maximum size of an archive in bytes, compressed or not. The extra eighth allows for
-/// incompressible data, which gzip makes slightly larger.
+/// Maximum size of an archive in bytes, compressed or not. It is an eighth above the limit for the
+/// state, because gzip makes incompressible data slightly larger.
 pub(crate) const ARCHIVE_BYTES_MAX: usize = EXPORT_BYTES_MAX + EXPORT_BYTES_MAX / 8;
 
 /// The content of `meta.json`.

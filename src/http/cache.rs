@@ -27,7 +27,8 @@ const WAIT: Duration = Duration::from_mins(1);
 /// Delay before retrying a failed refresh.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The result of a cache lookup. `age` is zero as long as background refreshes succeed.
+/// The result of a cache lookup. `age` is the time since background refreshes began to fail, or
+/// zero while they succeed.
 #[derive(Debug, Clone)]
 pub(super) struct Cached {
     pub(super) found: Found,

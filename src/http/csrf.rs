@@ -9,7 +9,8 @@ use axum::http::{HeaderMap, Method, header};
 
 use super::reply::Refusal;
 
-/// A header that browsers set on requests to loopback and over TLS. Web pages cannot set it.
+/// The header in which a browser states whether a request is cross-origin. Browsers send it only to
+/// loopback and HTTPS addresses. Web pages cannot forge it.
 const SITE: &str = "sec-fetch-site";
 
 /// A header that the built-in web UI sets. A cross-origin page could set it only if the agent

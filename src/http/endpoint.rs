@@ -47,9 +47,8 @@ impl Deref for Context {
 pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
-    /// This agent's description of itself at startup. Read the node name and datacenter from here,
-    /// as they never change. Calling [`Node::own`] instead would serialise every setting, which
-    /// costs more than serving most requests.
+    /// This agent's gossip metadata at startup. Use it for the node name and datacenter, which
+    /// never change. [`Node::own`] has them too, but is slow because it serialises every setting.
     pub(super) own: Announcement,
     /// Held while a `?filter` is evaluated, so that concurrent filters cannot occupy every CPU.
     pub(super) filtering: Mutex<()>,
@@ -83,8 +82,8 @@ impl Context {
     /// Handles a request, adds the common headers, and compresses the response if the client
     /// accepts gzip.
     ///
-    /// The request is consumed before the future is created, because a blocking query keeps that
-    /// future in memory for minutes.
+    /// This is not an `async fn`, so that the future does not hold the request. A blocking query
+    /// keeps the future in memory for minutes.
     pub(super) fn answer(
         &self,
         request: Request,
@@ -244,7 +243,7 @@ fn check(
         .non_empty("datacenter")
         .or_else(|| params.non_empty("dc"));
     match datacenter {
-        Some(name) if endpoint.is_routed && context.own.datacenter.as_str() != name => {
+        Some(name) if endpoint.checks_datacenter && context.own.datacenter.as_str() != name => {
             Err(Refusal::failed("No path to datacenter"))
         }
         _ => Ok(params),

@@ -33,9 +33,8 @@ pub(super) struct Endpoint {
     pub(super) path: &'static str,
     /// The accepted methods, in the order that the `Allow` header lists them.
     pub(super) methods: &'static [Method],
-    /// Whether the `dc` parameter selects a datacenter. Agent-local endpoints ignore that
-    /// parameter.
-    pub(super) is_routed: bool,
+    /// Whether `?dc` is checked against this agent's datacenter. Agent-local endpoints ignore it.
+    pub(super) checks_datacenter: bool,
     /// The parameters that are refused.
     pub(super) refuses: &'static [Unsupported],
     pub(super) handler: &'static dyn Handler,
@@ -45,8 +44,8 @@ pub(super) struct Endpoint {
 #[derive(Debug)]
 pub(super) struct Unsupported {
     pub(super) name: &'static str,
-    /// Values of this query parameter that do not request the unsupported feature, and so are
-    /// accepted. An example is the empty value in `?wan=`.
+    /// Values that are accepted anyway because they leave the feature off, such as the empty value
+    /// in `?wan=`.
     pub(super) harmless: &'static [&'static str],
     pub(super) why: &'static str,
 }
@@ -56,7 +55,7 @@ const PUT: &[Method] = &[Method::PUT];
 
 const NO_WAN: &str = "there is no WAN pool";
 
-const fn without(
+const fn unsupported(
     name: &'static str,
     harmless: &'static [&'static str],
     why: &'static str,
@@ -68,12 +67,12 @@ const fn without(
     }
 }
 
-const WAN: Unsupported = without("wan", &[""], NO_WAN);
+const WAN: Unsupported = unsupported("wan", &[""], NO_WAN);
 
 /// Every endpoint.
 pub(super) const ENDPOINTS: &[Endpoint] = &[
-    routed("/v1/status/leader", GET, &status::leader),
-    routed("/v1/status/peers", GET, &status::peers),
+    cluster("/v1/status/leader", GET, &status::leader),
+    cluster("/v1/status/peers", GET, &status::peers),
     local("/v1/status/live", GET, &status::live),
     local("/v1/status/ready", GET, &status::ready),
     local("/v1/status/formed", GET, &status::formed),
@@ -86,7 +85,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     local("/v1/agent/metrics/stream", GET, &telemetry::metrics_stream),
     local("/v1/agent/monitor", GET, &telemetry::monitor),
     local("/debug/pprof/", GET, &profile::serve),
-    routed(
+    cluster(
         "/v1/snapshot",
         &[Method::GET, Method::PUT],
         &snapshot::serve,
@@ -94,51 +93,51 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     local("/v1/agent/members", GET, &agent::members).refusing(&[
         WAN,
         // Consul's command `members` sends `_all`.
-        without("segment", &["", "_all"], "there are no network segments"),
+        unsupported("segment", &["", "_all"], "there are no network segments"),
     ]),
     local("/v1/agent/join/", PUT, &agent::join).refusing(&[WAN]),
     local("/v1/agent/leave", PUT, &agent::leave),
-    local("/v1/agent/force-leave/", PUT, &agent::force_leave).refusing(&[without(
+    local("/v1/agent/force-leave/", PUT, &agent::force_leave).refusing(&[unsupported(
         "wan",
         &[],
         NO_WAN,
     )]),
-    routed("/v1/catalog/datacenters", GET, &catalog::datacenters),
-    routed("/v1/catalog/register", PUT, &catalog::register),
-    routed("/v1/catalog/deregister", PUT, &catalog::deregister),
-    routed("/v1/catalog/nodes", GET, &catalog::nodes),
-    routed("/v1/catalog/services", GET, &catalog::services),
-    routed("/v1/catalog/service/", GET, &catalog::service),
-    routed("/v1/catalog/node/", GET, &catalog::node),
-    routed("/v1/catalog/node-services/", GET, &catalog::node_services),
-    routed("/v1/health/node/", GET, &health::node),
-    routed("/v1/health/checks/", GET, &health::service_checks),
-    routed("/v1/health/service/", GET, &health::service),
-    routed("/v1/health/state/", GET, &health::state),
-    routed("/v1/internal/ui/services", GET, &internal::services),
-    routed("/v1/internal/ui/node/", GET, &internal::node),
-    routed("/v1/session/create", PUT, &session::create),
-    routed("/v1/session/destroy/", PUT, &session::destroy),
-    routed("/v1/session/renew/", PUT, &session::renew),
-    routed("/v1/session/info/", GET, &session::info),
-    routed("/v1/session/node/", GET, &session::of_node),
-    routed("/v1/session/list", GET, &session::list),
-    routed("/v1/txn", PUT, &txn::serve),
-    routed("/v1/event/fire/", PUT, &event::fire),
-    routed("/v1/event/list", GET, &event::list),
-    routed("/v1/coordinate/datacenters", GET, &coordinate::datacenters),
-    routed("/v1/coordinate/nodes", GET, &coordinate::nodes),
-    routed("/v1/coordinate/node/", GET, &coordinate::node),
-    routed("/v1/coordinate/update", PUT, &coordinate::update),
-    routed("/v1/operator/usage", GET, &usage::usage),
+    cluster("/v1/catalog/datacenters", GET, &catalog::datacenters),
+    cluster("/v1/catalog/register", PUT, &catalog::register),
+    cluster("/v1/catalog/deregister", PUT, &catalog::deregister),
+    cluster("/v1/catalog/nodes", GET, &catalog::nodes),
+    cluster("/v1/catalog/services", GET, &catalog::services),
+    cluster("/v1/catalog/service/", GET, &catalog::service),
+    cluster("/v1/catalog/node/", GET, &catalog::node),
+    cluster("/v1/catalog/node-services/", GET, &catalog::node_services),
+    cluster("/v1/health/node/", GET, &health::node),
+    cluster("/v1/health/checks/", GET, &health::service_checks),
+    cluster("/v1/health/service/", GET, &health::service),
+    cluster("/v1/health/state/", GET, &health::state),
+    cluster("/v1/internal/ui/services", GET, &internal::services),
+    cluster("/v1/internal/ui/node/", GET, &internal::node),
+    cluster("/v1/session/create", PUT, &session::create),
+    cluster("/v1/session/destroy/", PUT, &session::destroy),
+    cluster("/v1/session/renew/", PUT, &session::renew),
+    cluster("/v1/session/info/", GET, &session::info),
+    cluster("/v1/session/node/", GET, &session::of_node),
+    cluster("/v1/session/list", GET, &session::list),
+    cluster("/v1/txn", PUT, &txn::serve),
+    cluster("/v1/event/fire/", PUT, &event::fire),
+    cluster("/v1/event/list", GET, &event::list),
+    cluster("/v1/coordinate/datacenters", GET, &coordinate::datacenters),
+    cluster("/v1/coordinate/nodes", GET, &coordinate::nodes),
+    cluster("/v1/coordinate/node/", GET, &coordinate::node),
+    cluster("/v1/coordinate/update", PUT, &coordinate::update),
+    cluster("/v1/operator/usage", GET, &usage::usage),
     local("/v1/agent/connect/ca/roots", GET, &mesh::roots),
-    routed("/v1/connect/ca/roots", GET, &mesh::roots),
-    routed(
+    cluster("/v1/connect/ca/roots", GET, &mesh::roots),
+    cluster(
         "/v1/acl/",
         &[Method::GET, Method::PUT, Method::POST, Method::DELETE],
         &mesh::no_acls,
     ),
-    routed(
+    cluster(
         "/v1/kv/",
         &[Method::GET, Method::PUT, Method::DELETE],
         &kv::serve,
@@ -148,28 +147,28 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         &[Method::GET, Method::POST, Method::PUT, Method::DELETE],
         &keyring::serve,
     ),
-    routed(
+    cluster(
         "/v1/operator/raft/configuration",
         GET,
         &operator::raft_configuration,
     ),
-    routed(
+    cluster(
         "/v1/operator/raft/peer",
         &[Method::DELETE],
         &operator::remove_peer,
     ),
-    routed(
+    cluster(
         "/v1/operator/raft/transfer-leader",
         &[Method::POST],
         &operator::transfer_leader,
     ),
-    routed(
+    cluster(
         "/v1/operator/autopilot/configuration",
         &[Method::GET, Method::PUT],
         &autopilot::configuration,
     ),
-    routed("/v1/operator/autopilot/health", GET, &autopilot::health),
-    routed("/v1/operator/autopilot/state", GET, &autopilot::state),
+    cluster("/v1/operator/autopilot/health", GET, &autopilot::health),
+    cluster("/v1/operator/autopilot/state", GET, &autopilot::state),
     local("/v1/operator/why", GET, &why::servers),
     local(
         "/v1/operator/bootstrap/abandon",
@@ -218,7 +217,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 /// Defines an endpoint for the cluster's data. It rejects a `?dc` that names another datacenter.
-const fn routed(
+const fn cluster(
     path: &'static str,
     methods: &'static [Method],
     handler: &'static dyn Handler,
@@ -226,7 +225,7 @@ const fn routed(
     Endpoint {
         path,
         methods,
-        is_routed: true,
+        checks_datacenter: true,
         refuses: &[],
         handler,
     }
@@ -239,8 +238,8 @@ const fn local(
     handler: &'static dyn Handler,
 ) -> Endpoint {
     Endpoint {
-        is_routed: false,
-        ..routed(path, methods, handler)
+        checks_datacenter: false,
+        ..cluster(path, methods, handler)
     }
 }
 

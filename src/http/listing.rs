@@ -135,7 +135,7 @@ async fn filtered<T: Serialize>(items: Vec<T>, text: &str) -> Result<Vec<T>, Ref
     for item in items {
         let shown = serde_json::to_value(&item)
             .map_err(|error| Refusal::failed(format!("cannot serialise the response: {error}")))?;
-        if filter.takes(&shown).map_err(bad)? {
+        if filter.matches(&shown).map_err(bad)? {
             taken.push(item);
         }
         tokio::task::yield_now().await;

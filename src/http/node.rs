@@ -1,8 +1,8 @@
 //! What the HTTP API needs from the agent.
 //!
-//! Agents also send many of these types to each other on the server port, in `postcard` (see
-//! `agent/protocol`). So fields are never added, removed or reordered, and new enum variants go to
-//! the end.
+//! Agents also send many of these types to each other, encoded with `postcard` (see
+//! `agent/protocol`). That encoding depends on position, so never add, remove or reorder fields,
+//! and add new enum variants at the end.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -308,8 +308,8 @@ pub trait Node: Send + Sync + 'static {
         Details::default()
     }
 
-    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed.
-    /// Elapsed times that merely grow do not count as a change.
+    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed. The
+    /// passage of time alone, as in "seconds since the last attempt", is not a change.
     fn why_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }
@@ -337,6 +337,6 @@ pub trait Node: Send + Sync + 'static {
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
-    /// Abandons a stuck bootstrap attempt that this server has promised to take part in.
+    /// Withdraws this server from a stuck attempt to bootstrap a cluster.
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>>;
 }

@@ -168,8 +168,8 @@ impl Refusal {
 }
 
 impl From<NodeError> for Refusal {
-    /// Maps an agent error to an HTTP error. As in Consul, errors that are not the client's fault
-    /// get status 500. So does a request that names an unknown member.
+    /// Maps an agent error to an HTTP error. An invalid request gets status 400. As in Consul,
+    /// everything else gets 500, even a request that names an unknown member.
     fn from(error: NodeError) -> Self {
         let reason = match &error {
             NodeError::NoLeader => Some("no-leader"),
@@ -285,8 +285,8 @@ impl Reply {
         Self::with_body(TEXT, text)
     }
 
-    /// The response to a health probe: 200 if the probe passes, otherwise 503. The body is the
-    /// reason in both cases.
+    /// The response to a health probe: 200 if the probe passes, otherwise 503. In both cases, the
+    /// body explains why the agent is or is not ready.
     pub(super) fn probe(passes: bool, reason: String) -> Self {
         Self::text(reason).with_status(if passes {
             StatusCode::OK

@@ -120,8 +120,8 @@ impl Params {
         self.value(name).is_some()
     }
 
-    /// Whether the request applies to all keys under a prefix (`?recurse`). `recurse=false` turns
-    /// that off. Consul ignores the value, and deletes the whole subtree even with `recurse=false`.
+    /// Whether the request applies to all keys under a prefix (`?recurse`). Unlike Consul, this
+    /// honours `recurse=false`, so that such a DELETE does not remove the whole subtree.
     pub(super) fn recurses(&self) -> bool {
         let value = self.value("recurse");
         value.is_some_and(|value| !matches!(value, "false" | "0"))
@@ -205,7 +205,7 @@ impl Params {
     }
 }
 
-/// Accepts digits only: Rust's parser would also accept a plus sign, and Go's does not.
+/// Parses a number as Go does. Rust's parser alone would also accept a leading `+`.
 fn parse_u64(text: &str) -> Option<u64> {
     let is_digits = text.bytes().all(|b| b.is_ascii_digit());
     is_digits.then(|| text.parse().ok()).flatten()
@@ -222,8 +222,8 @@ pub(super) struct ApiRequest {
     pub(super) params: Params,
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
     pub(super) random: f64,
-    /// A copy of the `Accept` header. Header values point into the connection's read buffer, so
-    /// keeping one would make hyper allocate a second buffer of 8 KiB.
+    /// The `Accept` header. It is copied because a `HeaderValue` would keep the connection's read
+    /// buffer in use, which forces hyper to allocate a second buffer of 8 KiB.
     pub(super) accept: Option<Box<str>>,
     /// The request body. The mutex only makes the request `Sync`, so that it can be borrowed across
     /// an `await`; it is never contended.
@@ -264,7 +264,7 @@ impl ApiRequest {
     /// Reads the body as JSON. An empty body is null.
     ///
     /// # Errors
-    /// Like [`Self::into_value`], and 400 if it is not JSON.
+    /// Like [`Self::into_bytes`], and 400 if it is not JSON.
     pub(super) async fn into_json(self) -> Result<Value, Refusal> {
         parse_json(&self.into_bytes(BodyLimit::DEFAULT).await?)
     }

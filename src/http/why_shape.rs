@@ -63,12 +63,12 @@ pub(crate) struct DetailedWhyJson {
 struct DetailedSourceJson {
     #[serde(flatten)]
     status: SourceJson,
-    /// The source's last successful lookup; null if there was none.
+    /// The join source's last successful lookup; null if there was none.
     #[serde(default)]
     found: Option<FoundJson>,
 }
 
-/// A bootstrap that a server waits for.
+/// The progress of bootstrapping, as seen by a server that has no cluster yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundingJson {
@@ -88,9 +88,9 @@ pub struct FoundingJson {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SourceJson {
-    /// The source as configured, with secrets masked.
+    /// The join source as configured, with secrets redacted.
     pub source: String,
-    /// `resolving`, `joining`, `waiting`, `resting` or `ended`.
+    /// The join source's current activity: `resolving`, `joining`, `waiting`, `resting` or `ended`.
     pub doing: String,
     /// The number of join attempts in the current search for peers; 0 while the join source is idle
     /// (`resting`).
@@ -115,7 +115,7 @@ pub struct SourceJson {
 pub struct FoundJson {
     /// How many addresses the join source listed, including this agent's own.
     pub count: usize,
-    /// Whether the source was read completely.
+    /// Whether the lookup succeeded for every part of the join source, such as every region.
     pub complete: bool,
     /// Up to 8 parts of the join source, such as cloud regions, whose lookup failed.
     pub gaps: Vec<GapJson>,
@@ -215,8 +215,8 @@ impl DetailedWhyJson {
 }
 
 impl From<ServerWord> for ServerWhyJson {
-    fn from(word: ServerWord) -> Self {
-        let (said, error) = match word.said {
+    fn from(server: ServerWord) -> Self {
+        let (said, error) = match server.said {
             Ok(said) => (Some(said), String::new()),
             Err(error) => (None, error),
         };
@@ -225,9 +225,9 @@ impl From<ServerWord> for ServerWhyJson {
             .map(|said| (said.line, said.missing))
             .unwrap_or_default();
         Self {
-            node: word.name,
-            id: word.node_id.to_string(),
-            address: word.address.to_string(),
+            node: server.name,
+            id: server.node_id.to_string(),
+            address: server.address.to_string(),
             code: code.unwrap_or_default(),
             line,
             missing,

@@ -8,7 +8,8 @@ use crate::types::{Check, Health};
 
 impl Table {
     /// Updates the alias checks that mirror the health of a local service. One alias can depend on
-    /// another, so this repeats until no state changes, for at most one round per alias.
+    /// another, so this repeats until no state changes. The number of rounds is limited in case
+    /// aliases form a cycle.
     pub(super) fn refresh_aliases(&mut self, at: Moment) {
         let aliases: Vec<(String, String)> = self
             .checks
@@ -26,8 +27,8 @@ impl Table {
                 let others = self.checks.iter().filter(|(other, _)| *other != id);
                 let checks = others.map(|(_, row)| Arc::clone(&row.check));
                 let checks: Vec<Arc<Check>> = checks.collect();
-                let is_there = self.services.contains_key(service);
-                let (health, output) = state_of(service, is_there, "", &checks);
+                let exists = self.services.contains_key(service);
+                let (health, output) = state_of(service, exists, "", &checks);
                 is_settled &= !self.set_state(id, health, &output, at);
             }
             if is_settled {
@@ -41,11 +42,11 @@ impl Table {
 /// the last check with a warning.
 pub(super) fn state_of(
     service: &str,
-    is_there: bool,
+    exists: bool,
     node: &str,
     checks: &[Arc<Check>],
 ) -> (Health, String) {
-    if !service.is_empty() && !is_there {
+    if !service.is_empty() && !exists {
         let text = format!("Service {service} could not be found on node {node}");
         return (Health::Critical, text);
     }

@@ -8,16 +8,16 @@ use crate::types::Health;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counter {
     limits: RunLimits,
-    good: u32,
-    bad: u32,
+    successes: u32,
+    failures: u32,
 }
 
 impl Counter {
     pub(super) const fn new(limits: RunLimits) -> Self {
         Self {
             limits,
-            good: limits.before_passing,
-            bad: limits.before_critical,
+            successes: limits.before_passing,
+            failures: limits.before_critical,
         }
     }
 
@@ -25,17 +25,17 @@ impl Counter {
     /// been too few consecutive successes or failures to change the state.
     pub(super) fn count(&mut self, found: Health) -> Option<Health> {
         if found == Health::Critical {
-            self.good = 0;
-            self.bad = self.bad.saturating_add(1);
-            if self.bad >= self.limits.before_critical {
+            self.successes = 0;
+            self.failures = self.failures.saturating_add(1);
+            if self.failures >= self.limits.before_critical {
                 return Some(Health::Critical);
             }
-            let warns = self.bad >= self.limits.before_warning;
+            let warns = self.failures >= self.limits.before_warning;
             return warns.then_some(Health::Warning);
         }
-        self.bad = 0;
-        self.good = self.good.saturating_add(1);
-        (self.good >= self.limits.before_passing).then_some(found)
+        self.failures = 0;
+        self.successes = self.successes.saturating_add(1);
+        (self.successes >= self.limits.before_passing).then_some(found)
     }
 }
 

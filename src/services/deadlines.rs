@@ -1,5 +1,5 @@
-//! Timer-driven changes: expiring TTL checks, syncing deferred check output to the catalogue, and
-//! finding services that have been critical for too long.
+//! Timer-driven changes: expires TTL checks, finds services that have been critical for too long,
+//! and releases check output whose catalogue write was delayed to reduce load.
 
 use std::collections::BTreeSet;
 
@@ -32,23 +32,23 @@ impl Table {
         let due = rows.filter(|(_, row)| is_due(row.output_due));
         let due: Vec<String> = due.map(|(id, _)| id.clone()).collect();
         for id in due {
-            let number = self.next();
+            let version = self.next();
             if let Some(row) = self.checks.get_mut(&id) {
                 row.output_due = None;
-                row.stamp.changed = number;
+                row.sync.changed = version;
             }
         }
         let mut services = BTreeSet::new();
         for (id, row) in &self.checks {
-            if is_due(row.reaped_at()) && services.insert(&row.check.service_id) {
+            if is_due(row.deregister_at()) && services.insert(&row.check.service_id) {
                 overdue
                     .to_deregister
                     .push((row.check.service_id.clone(), id.clone()));
             }
         }
         let times = self.checks.values().flat_map(|row| {
-            let reaped = row.reaped_at().filter(|time| *time > at.now);
-            [row.expires, row.output_due, reaped]
+            let deregister_at = row.deregister_at().filter(|time| *time > at.now);
+            [row.expires, row.output_due, deregister_at]
         });
         self.next_deadline = times.flatten().min();
         overdue
@@ -71,7 +71,7 @@ impl Table {
 
     /// Stores the state that a client reports for a TTL check, and restarts its TTL. Returns `None`
     /// if the check isn't a TTL check, otherwise whether the catalogue must be updated immediately.
-    pub(super) fn speak(
+    pub(super) fn update_ttl(
         &mut self,
         id: &str,
         status: Health,
@@ -82,8 +82,8 @@ impl Table {
         let Probe::Ttl(ttl) = row.definition.as_ref()?.probe else {
             return None;
         };
-        // The timer may still fire at the old expiry time, which is harmless. It is not cancelled,
-        // because renewals are frequent and only ever postpone the expiry.
+        // Leave the timer set for the old expiry time. Waking up early is harmless, and cheaper
+        // than resetting the timer at every renewal.
         row.expires = Some(at.now + ttl);
         self.wake_at(Some(at.now + ttl));
         Some(self.update(id, status, output, at))

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::table::{Stamp, Table};
+use super::table::{SyncStatus, Table};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 
 /// Id of the service that the leader registers for each server.
@@ -20,8 +20,8 @@ const SERVICES_MAX: usize = 64;
 /// takes 1 MiB.
 const CHECKS_MAX: usize = 256;
 
-/// Identifies a node, service or check of the local [`Table`] that a command writes to the
-/// catalogue or removes from it. The `u64` is the version of the row that is written.
+/// A row of the local [`Table`] that a catalogue command writes or removes. The `u64` is the row's
+/// version when the command was built, so that a later change is not mistaken as synced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mark {
     Node(u64),
@@ -41,9 +41,12 @@ pub(super) struct Batch {
 
 impl Table {
     /// Builds the next command to send to the catalogue; `None` if everything is in sync.
-    /// Deregistrations come first, because ids are case-insensitive in the catalogue: removing
-    /// `Web` after writing `web` would remove both. `one_at_a_time` limits the command to one
-    /// service, to isolate the cause after a larger command was rejected.
+    ///
+    /// Deregistrations come first, because the catalogue ignores case in ids. If `Web` is renamed
+    /// to `web`, removing `Web` last would also remove the new service.
+    ///
+    /// `one_at_a_time` limits the command to one service. The caller sets it after a larger command
+    /// was rejected, to find the service that caused the rejection.
     pub(super) fn next_batch(&self, one_at_a_time: bool) -> Option<Batch> {
         if let Some(id) = self.gone_services.first() {
             let checks = self
@@ -79,13 +82,13 @@ impl Table {
         if one_at_a_time {
             groups.truncate(1);
         }
-        if !self.node_stamp.is_synced() {
+        if !self.node_sync.is_synced() {
             if groups.is_empty() {
                 groups.push((self.registration(), Vec::new()));
             }
             if let Some((first, marks)) = groups.first_mut() {
                 first.skip_node_update = false;
-                marks.push(Mark::Node(self.node_stamp.changed));
+                marks.push(Mark::Node(self.node_sync.changed));
             }
         }
         let (registrations, marks): (Vec<_>, Vec<_>) = groups.into_iter().unzip();
@@ -100,19 +103,19 @@ impl Table {
     fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
         let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
-        let services = services.filter(|(_, row)| !row.stamp.is_synced());
+        let services = services.filter(|(_, row)| !row.sync.is_synced());
         for (id, row) in services.take(SERVICES_MAX) {
             let mut registration = self.registration();
             registration.service = Some((*row.service).clone());
-            let mark = Mark::Service(id.clone(), row.stamp.changed);
+            let mark = Mark::Service(id.clone(), row.sync.changed);
             groups.insert(id, (registration, vec![mark]));
         }
         let checks = self.checks.iter();
-        let checks = checks.filter(|(_, row)| !row.stamp.is_synced());
+        let checks = checks.filter(|(_, row)| !row.sync.is_synced());
         for (id, row) in checks.take(CHECKS_MAX) {
             let service = row.check.service_id.as_str();
             let owner = self.services.get(service);
-            let waits = owner.is_some_and(|owner| !owner.stamp.is_synced());
+            let waits = owner.is_some_and(|owner| !owner.sync.is_synced());
             if waits && !groups.contains_key(service) {
                 // Defer this check: its service must be written first, but didn't fit into this
                 // command.
@@ -121,7 +124,7 @@ impl Table {
             let group = groups.entry(service);
             let (registration, marks) = group.or_insert_with(|| (self.registration(), Vec::new()));
             registration.checks.push((*row.check).clone());
-            marks.push(Mark::Check(id.clone(), row.stamp.changed));
+            marks.push(Mark::Check(id.clone(), row.sync.changed));
         }
         groups.into_values().collect()
     }
@@ -139,9 +142,9 @@ impl Table {
     pub(super) fn is_synced(&self) -> bool {
         self.gone_services.is_empty()
             && self.gone_checks.is_empty()
-            && self.node_stamp.is_synced()
-            && self.services.values().all(|row| row.stamp.is_synced())
-            && self.checks.values().all(|row| row.stamp.is_synced())
+            && self.node_sync.is_synced()
+            && self.services.values().all(|row| row.sync.is_synced())
+            && self.checks.values().all(|row| row.sync.is_synced())
     }
 
     /// Marks rows as synced after a command has written them to the catalogue. Rows that changed
@@ -149,15 +152,15 @@ impl Table {
     pub(super) fn confirm(&mut self, marks: &[Mark]) {
         for mark in marks {
             match mark {
-                Mark::Node(number) => self.node_stamp.synced = *number,
-                Mark::Service(id, number) => {
+                Mark::Node(version) => self.node_sync.synced = *version,
+                Mark::Service(id, version) => {
                     if let Some(row) = self.services.get_mut(id) {
-                        row.stamp.synced = *number;
+                        row.sync.synced = *version;
                     }
                 }
-                Mark::Check(id, number) => {
+                Mark::Check(id, version) => {
                     if let Some(row) = self.checks.get_mut(id) {
-                        row.stamp.synced = *number;
+                        row.sync.synced = *version;
                         row.output_due = None;
                     }
                 }
@@ -175,32 +178,32 @@ impl Table {
     /// unsynced. `found` is `None` if the node is not in the catalogue.
     pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
         let Some(found) = found else {
-            self.forget();
+            self.mark_all_unsynced();
             return;
         };
         let is_same = found.node.info == self.node;
-        self.node_stamp = after_comparison(self.node_stamp, is_same);
+        self.node_sync = after_comparison(self.node_sync, is_same);
         self.compare_services(found);
         self.compare_checks(found);
     }
 
     /// Marks all rows as unsynced, because the catalogue has no entry for this node.
-    fn forget(&mut self) {
-        self.node_stamp.synced = 0;
+    fn mark_all_unsynced(&mut self) {
+        self.node_sync.synced = 0;
         for row in self.services.values_mut() {
-            row.stamp.synced = 0;
+            row.sync.synced = 0;
         }
         for row in self.checks.values_mut() {
-            row.stamp.synced = 0;
+            row.sync.synced = 0;
         }
         self.gone_services.clear();
         self.gone_checks.clear();
     }
 
     fn compare_services(&mut self, found: &NodeItems) {
-        let mut there = BTreeSet::new();
+        let mut remote_ids = BTreeSet::new();
         for remote in found.services.iter().map(|entry| &entry.service) {
-            there.insert(remote.id.as_str());
+            remote_ids.insert(remote.id.as_str());
             let Some(row) = self.services.get_mut(&remote.id) else {
                 if remote.id != SERVER_SERVICE {
                     self.gone_services.insert(remote.id.clone());
@@ -211,20 +214,21 @@ impl Table {
                 let service = Arc::make_mut(&mut row.service);
                 service.tags.clone_from(&remote.tags);
             }
-            row.stamp = after_comparison(row.stamp, row.service == *remote);
+            row.sync = after_comparison(row.sync, row.service == *remote);
         }
         for (id, row) in &mut self.services {
-            if !there.contains(id.as_str()) {
-                row.stamp.synced = 0;
+            if !remote_ids.contains(id.as_str()) {
+                row.sync.synced = 0;
             }
         }
-        self.gone_services.retain(|id| there.contains(id.as_str()));
+        self.gone_services
+            .retain(|id| remote_ids.contains(id.as_str()));
     }
 
     fn compare_checks(&mut self, found: &NodeItems) {
-        let mut there = BTreeSet::new();
+        let mut remote_ids = BTreeSet::new();
         for remote in found.checks.iter().map(|entry| &entry.check) {
-            there.insert(remote.id.as_str());
+            remote_ids.insert(remote.id.as_str());
             let Some(row) = self.checks.get_mut(&remote.id) else {
                 let service = &remote.service_id;
                 if remote.id != SERF_HEALTH && service != SERVER_SERVICE {
@@ -247,21 +251,22 @@ impl Table {
             } else {
                 row.check == *remote
             };
-            row.stamp = after_comparison(row.stamp, is_same);
+            row.sync = after_comparison(row.sync, is_same);
         }
         for (id, row) in &mut self.checks {
-            if !there.contains(id.as_str()) {
-                row.stamp.synced = 0;
+            if !remote_ids.contains(id.as_str()) {
+                row.sync.synced = 0;
             }
         }
-        self.gone_checks.retain(|id, _| there.contains(id.as_str()));
+        self.gone_checks
+            .retain(|id, _| remote_ids.contains(id.as_str()));
     }
 }
 
 /// Marks a row as synced if it equals its catalogue entry, and as unsynced otherwise.
-const fn after_comparison(stamp: Stamp, is_same: bool) -> Stamp {
-    Stamp {
-        changed: stamp.changed,
-        synced: if is_same { stamp.changed } else { 0 },
+const fn after_comparison(sync: SyncStatus, is_same: bool) -> SyncStatus {
+    SyncStatus {
+        changed: sync.changed,
+        synced: if is_same { sync.changed } else { 0 },
     }
 }

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
-use crate::definition::{CheckDefinition, keep_check, keep_service};
+use crate::definition::{CheckDefinition, encode_check, encode_service};
 use crate::types::{Check, Health, Service};
 
 /// Directory of the services.
@@ -54,11 +54,11 @@ impl FileChange {
     }
 
     pub(super) fn service(service: &Service) -> Self {
-        Self::of(SERVICES, &service.id, Some(&keep_service(service)))
+        Self::of(SERVICES, &service.id, Some(&encode_service(service)))
     }
 
     pub(super) fn check(check: &Check, definition: Option<&CheckDefinition>) -> Self {
-        Self::of(CHECKS, &check.id, Some(&keep_check(check, definition)))
+        Self::of(CHECKS, &check.id, Some(&encode_check(check, definition)))
     }
 
     /// Builds the file write that persists a TTL check's latest state. It skips fsync, because the

@@ -60,7 +60,7 @@ struct Shared {
     /// Notified of every change.
     changes: watch::Sender<()>,
     /// Notified when the set of checks to run has changed.
-    plans: watch::Sender<()>,
+    checks_changed: watch::Sender<()>,
     /// Wakes the timer task when the next deadline, such as a TTL expiry, moves to an earlier time.
     deadline_changed: Notify,
     /// The sequence number of the latest sync request from [`Services::synced`].
@@ -104,7 +104,7 @@ impl Services {
             connector: ArcSwap::default(),
             persist_lock: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
-            plans: watch::Sender::default(),
+            checks_changed: watch::Sender::default(),
             deadline_changed: Notify::new(),
             sync_requests: watch::Sender::default(),
             compare_requests: watch::Sender::default(),
@@ -184,20 +184,20 @@ impl Services {
             now: Instant::now(),
             jitter: rand::rng().random(),
         };
-        let (done, is_earlier, is_replanned) = {
+        let (done, is_earlier, is_redefined) = {
             let mut table = lock(&self.0.table);
-            let (next_deadline, plan) = (table.next_deadline, table.plan);
+            let (next_deadline, checks_version) = (table.next_deadline, table.checks_version);
             let done = change(&mut table, at);
             let is_earlier = table
                 .next_deadline
                 .is_some_and(|new| next_deadline.is_none_or(|old| new < old));
-            (done, is_earlier, table.plan != plan)
+            (done, is_earlier, table.checks_version != checks_version)
         };
         if is_earlier {
             self.0.deadline_changed.notify_one();
         }
-        if is_replanned {
-            self.0.plans.send_replace(());
+        if is_redefined {
+            self.0.checks_changed.send_replace(());
         }
         self.0.changes.send_replace(());
         done

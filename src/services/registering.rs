@@ -1,8 +1,8 @@
 //! API operations on services and checks.
 //!
-//! A registration is stored before it takes effect, so that a disk error leaves the table as it
-//! was. Removals and TTL reports take effect first: a broken disk must not keep traffic going to a
-//! service that is gone.
+//! A registration is written to disk before it takes effect, so that a disk error changes nothing.
+//! Removals and TTL updates take effect before they are written. Otherwise a broken disk would keep
+//! traffic going to a service that is gone.
 
 use tracing::{info, warn};
 
@@ -61,9 +61,9 @@ impl Services {
         } = definition;
         let mut removed = self.read(|table| table.checks_of(&service.id));
         removed.retain(|id| replaces_checks && checks.iter().all(|check| check.id != *id));
-        // Write the checks' files before the service's, in case only some get written. The next
-        // start discards checks without a service, whereas a service without its checks would count
-        // as healthy.
+        // Write the checks' files before the service's, in case the agent crashes in between. A
+        // check without its service is discarded at the next start. A service without its checks
+        // would wrongly count as healthy.
         let mut files: Vec<_> = checks.iter().map(check_file).collect();
         files.push(FileChange::service(&service));
         files.extend(removed.iter().flat_map(|id| FileChange::no_check(id)));
@@ -108,7 +108,7 @@ impl Services {
         let checks = checks.ok_or_else(|| ServicesError::no_service(id))?;
         let mut files = vec![FileChange::no_service(id)];
         files.extend(checks.iter().flat_map(|check| FileChange::no_check(check)));
-        self.keep(files).await
+        self.persist(files).await
     }
 
     /// Deregisters a check.
@@ -120,7 +120,7 @@ impl Services {
         if !self.change(|table, at| table.remove_check(id, at)) {
             return Err(ServicesError::no_check(id));
         }
-        self.keep(FileChange::no_check(id).into()).await
+        self.persist(FileChange::no_check(id).into()).await
     }
 
     /// Stores the state that a client reports for a TTL check. Returns whether the catalogue must
@@ -128,7 +128,12 @@ impl Services {
     ///
     /// # Errors
     /// The check doesn't exist, or isn't a TTL check.
-    pub async fn speak(&self, id: &str, status: Health, text: &str) -> Result<bool, ServicesError> {
+    pub async fn update_ttl(
+        &self,
+        id: &str,
+        status: Health,
+        text: &str,
+    ) -> Result<bool, ServicesError> {
         let _in_order = self.0.persist_lock.lock().await;
         let definition = self.read(|table| {
             let row = table.checks.get(id);
@@ -142,17 +147,17 @@ impl Services {
             let text = format!("CheckID {id:?} does not have associated TTL");
             return Err(ServicesError::Failed(text));
         };
-        let output = self.cut(text, definition.output_max);
-        let needs_sync = self.change(|table, at| table.speak(id, status, &output, at));
+        let output = self.truncate_output(text, definition.output_max);
+        let needs_sync = self.change(|table, at| table.update_ttl(id, status, &output, at));
         let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
         let expires_ms = self.0.keeper.now_ms().saturating_add(ttl_ms);
         let file = FileChange::state(id, status, &output, expires_ms);
-        self.keep(vec![file]).await?;
+        self.persist(vec![file]).await?;
         Ok(needs_sync.unwrap_or(false))
     }
 
     /// Truncates a check's output to the size limit, and appends Consul's truncation notice.
-    fn cut(&self, text: &str, own_max: usize) -> String {
+    fn truncate_output(&self, text: &str, own_max: usize) -> String {
         let max = run::output_max(self.read(|table| table.rules.output_max), own_max);
         if text.len() <= max {
             return text.to_owned();
@@ -186,7 +191,7 @@ impl Services {
             return self.store_and_apply(files, add).await;
         }
         self.change(|table, at| table.remove_check(&id, at));
-        self.keep(FileChange::no_check(&id).into()).await
+        self.persist(FileChange::no_check(&id).into()).await
     }
 
     /// Rejects a script check if scripts are disabled for its origin (configuration file or API).
@@ -210,22 +215,23 @@ impl Services {
     }
 
     /// Persists `files`, then applies `change` to the in-memory table unless the write failed.
-    /// Dropping the future during the write also applies `change`. The write continues in the
-    /// background, and the table must match what the next start will load.
+    ///
+    /// If the future is dropped, the write still completes in the background. `change` is then
+    /// applied anyway, so that the table matches the files.
     async fn store_and_apply(
         &self,
         files: Vec<FileChange>,
         change: impl FnOnce(&mut Table, Moment) + Send,
     ) -> Done {
         let apply = OnDrop(Some(|| self.change(change)));
-        let stored = self.keep(files).await;
+        let stored = self.persist(files).await;
         if stored.is_err() {
             apply.cancel();
         }
         stored
     }
 
-    pub(super) async fn keep(&self, files: Vec<FileChange>) -> Done {
+    pub(super) async fn persist(&self, files: Vec<FileChange>) -> Done {
         if files.is_empty() {
             return Ok(());
         }

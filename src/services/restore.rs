@@ -10,7 +10,7 @@ use super::Services;
 use super::files::{self, CHECKS, FileChange, SERVICES, STATES};
 use super::table::{Origin, Table};
 use crate::definition::{
-    CheckDefinition, DefinitionError, KeptCheck, ServiceDefinition, read_check, read_service,
+    CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
 };
 use crate::types::{Health, Loose};
 
@@ -70,9 +70,9 @@ impl Services {
                 table.remove_service(id, at);
             }
         });
-        // Delete the stored API registrations that the configuration overrides. `keep` logs a
+        // Delete the stored API registrations that the configuration overrides. `persist` logs a
         // failure, which is harmless: a leftover file is overridden again at the next start.
-        drop(self.keep(overridden).await);
+        drop(self.persist(overridden).await);
     }
 
     fn usable<T>(
@@ -91,11 +91,11 @@ impl Services {
             Ok::<T, String>(definition)
         };
         let all = values.iter().map(read);
-        let told = all.filter_map(|one| {
+        let valid = all.filter_map(|one| {
             one.inspect_err(|error| warn!(target: "agent", %error, "skipping invalid definition"))
                 .ok()
         });
-        told.collect()
+        valid.collect()
     }
 
     /// Restores what was registered over the API before the restart. A definition from a
@@ -103,7 +103,7 @@ impl Services {
     pub async fn restore(&self) {
         let _in_order = self.0.persist_lock.lock().await;
         let mut outdated = Vec::new();
-        for service in self.kept(SERVICES, read_service).await {
+        for service in self.load(SERVICES, read_service).await {
             if self.service(&service.id).is_some() {
                 outdated.push(FileChange::no_service(&service.id));
                 continue;
@@ -111,13 +111,13 @@ impl Services {
             debug!(target: "agent", service = service.id, "restored service definition from file");
             self.change(|table, _| table.set_service(service, Origin::Api));
         }
-        for kept in self.kept(CHECKS, read_check).await {
+        for kept in self.load(CHECKS, read_check).await {
             let id = kept.check.id.clone();
             if !self.restore_check(kept) {
                 outdated.extend(FileChange::no_check(&id));
             }
         }
-        let states = self.kept(STATES, Ok).await;
+        let states = self.load(STATES, Ok).await;
         self.change(|table, at| {
             let ids: Vec<String> = table.checks.keys().cloned().collect();
             for id in ids {
@@ -136,21 +136,21 @@ impl Services {
             }
             table.refresh_aliases(at);
         });
-        drop(self.keep(outdated).await);
+        drop(self.persist(outdated).await);
     }
 
     /// Restores a persisted check. Returns false if the check already exists, its service is gone,
     /// or it is a script check and scripts are now disabled.
-    fn restore_check(&self, kept: KeptCheck) -> bool {
-        let KeptCheck {
+    fn restore_check(&self, kept: StoredCheck) -> bool {
+        let StoredCheck {
             mut check,
             definition,
         } = kept;
         let may_run = definition.as_ref().map(|it| self.may_run(it, Origin::Api));
         let service = &check.service_id;
-        let has_place = service.is_empty() || self.service(service).is_some();
-        let is_there = self.read(|table| table.checks.contains_key(&check.id));
-        if is_there || !has_place || matches!(may_run, Some(Err(_))) {
+        let has_service = service.is_empty() || self.service(service).is_some();
+        let exists = self.read(|table| table.checks.contains_key(&check.id));
+        if exists || !has_service || matches!(may_run, Some(Err(_))) {
             return false;
         }
         if definition.is_some() {
@@ -170,14 +170,14 @@ impl Services {
         };
         let state = states.iter().find(|state| text(state, "CheckID") == id)?;
         let expires = state.get("Expires").and_then(Value::as_u64)?;
-        let holds = self.0.keeper.now_ms() / 1000 < expires;
+        let is_fresh = self.0.keeper.now_ms() / 1000 < expires;
         let health = text(state, "Status").parse().ok()?;
-        holds.then(|| (health, text(state, "Output")))
+        is_fresh.then(|| (health, text(state, "Output")))
     }
 
     /// Reads and parses the files in a directory. Invalid files, such as those truncated by a
     /// crash, are logged and skipped.
-    async fn kept<T>(
+    async fn load<T>(
         &self,
         folder: &'static str,
         read: fn(Value) -> Result<T, DefinitionError>,

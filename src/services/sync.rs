@@ -32,12 +32,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// the catalogue changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
-/// The index of a catalogue read, and the node's entry if it exists.
+/// The result of reading a node from the catalogue: the raft index for the next blocking query, and
+/// the node with its services and checks (`None` if it is not registered).
 type IndexedNode = (u64, Option<NodeItems>);
 
 /// Access to the catalogue on the servers.
 pub trait Catalogue: Send + Sync + 'static {
-    /// This node as it should be in the catalogue.
+    /// The node data that this agent wants the catalogue to have.
     fn node(&self) -> NodeInfo;
 
     /// The number of agents in the cluster.
@@ -57,9 +58,9 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
 
-    /// The fallback for clusters with servers of release 0.1, which cannot store services.
-    /// Registers only the node, with a command that they understand, and returns true. Does nothing
-    /// and returns false if all servers are newer.
+    /// Handles a cluster that still has servers of release 0.1, which cannot store services. In
+    /// such a cluster, registers only the node, using the old command, and returns true. Otherwise
+    /// does nothing and returns false.
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 

@@ -49,12 +49,12 @@ pub(super) struct Moment {
 /// The sync status of a service, check or node: its current local version, and the version last
 /// written to the catalogue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(super) struct SyncStatus {
     pub(super) changed: u64,
     pub(super) synced: u64,
 }
 
-impl Stamp {
+impl SyncStatus {
     pub(super) const fn is_synced(self) -> bool {
         self.changed == self.synced
     }
@@ -64,7 +64,7 @@ impl Stamp {
 pub(super) struct ServiceRow {
     pub(super) service: Arc<Service>,
     pub(super) origin: Origin,
-    pub(super) stamp: Stamp,
+    pub(super) sync: SyncStatus,
 }
 
 #[derive(Debug, Clone)]
@@ -72,7 +72,7 @@ pub(super) struct CheckRow {
     pub(super) check: Arc<Check>,
     pub(super) definition: Option<Arc<CheckDefinition>>,
     pub(super) origin: Origin,
-    pub(super) stamp: Stamp,
+    pub(super) sync: SyncStatus,
     /// The version of the check's definition. Results from earlier versions are ignored.
     pub(super) run: u64,
     pub(super) counter: Counter,
@@ -80,7 +80,8 @@ pub(super) struct CheckRow {
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,
-    /// When a deferred output change is due to be written to the catalogue.
+    /// When to write the check's output to the catalogue. Set if only the output changed, because
+    /// such writes are delayed to reduce load.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
 }
@@ -90,7 +91,7 @@ pub(super) struct CheckRow {
 pub(super) struct Table {
     pub(super) rules: Rules,
     pub(super) node: NodeInfo,
-    pub(super) node_stamp: Stamp,
+    pub(super) node_sync: SyncStatus,
     pub(super) services: BTreeMap<String, ServiceRow>,
     pub(super) checks: BTreeMap<String, CheckRow>,
     /// Services that the catalogue may still have and that must be deregistered.
@@ -102,7 +103,7 @@ pub(super) struct Table {
     /// needed.
     pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
-    pub(super) plan: u64,
+    pub(super) checks_version: u64,
     /// The last write that the catalogue rejected, and why. Cleared at each full comparison with
     /// the catalogue.
     pub(super) refused: Option<String>,
@@ -114,7 +115,7 @@ impl Table {
         Self {
             rules,
             node,
-            node_stamp: Stamp {
+            node_sync: SyncStatus {
                 changed: 1,
                 synced: 0,
             },
@@ -123,7 +124,7 @@ impl Table {
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
             next_deadline: None,
-            plan: 0,
+            checks_version: 0,
             refused: None,
             last: 1,
         }
@@ -139,21 +140,21 @@ impl Table {
     pub(super) fn set_node(&mut self, node: NodeInfo) {
         if self.node != node {
             self.node = node;
-            self.node_stamp.changed = self.next();
+            self.node_sync.changed = self.next();
         }
     }
 
     pub(super) fn set_service(&mut self, service: Service, origin: Origin) {
         let old = self.services.get(&service.id);
-        let mut stamp = old.map(|old| old.stamp).unwrap_or_default();
+        let mut sync = old.map(|old| old.sync).unwrap_or_default();
         if old.is_none_or(|old| *old.service != service) {
-            stamp.changed = self.next();
+            sync.changed = self.next();
         }
         self.gone_services.remove(&service.id);
         let row = ServiceRow {
             service: Arc::new(service),
             origin,
-            stamp,
+            sync,
         };
         self.services.insert(row.service.id.clone(), row);
     }
@@ -172,18 +173,18 @@ impl Table {
             check.status = old.check.status;
             check.output.clone_from(&old.check.output);
         }
-        let mut stamp = old.as_ref().map(|old| old.stamp).unwrap_or_default();
+        let mut sync = old.as_ref().map(|old| old.sync).unwrap_or_default();
         let is_changed = old.as_ref().is_none_or(|old| *old.check != check);
         let critical_since = old.as_ref().and_then(|old| old.critical_since);
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
         let limits = definition.as_ref().map(|it| it.limits).unwrap_or_default();
         let (run, counter, is_restored) = run.unwrap_or_else(|| {
-            self.plan = self.next();
-            (self.plan, Counter::new(limits), false)
+            self.checks_version = self.next();
+            (self.checks_version, Counter::new(limits), false)
         });
         if is_changed {
-            stamp.changed = self.next();
+            sync.changed = self.next();
         }
         let expires = definition.as_ref().and_then(|it| match it.probe {
             Probe::Ttl(ttl) => Some(at.now + ttl),
@@ -195,7 +196,7 @@ impl Table {
             check: Arc::new(check),
             definition: definition.map(Arc::new),
             origin,
-            stamp,
+            sync,
             run,
             counter,
             is_restored,
@@ -222,16 +223,16 @@ impl Table {
 
     /// Removes a check; false if it doesn't exist.
     pub(super) fn remove_check(&mut self, id: &str, at: Moment) -> bool {
-        let is_there = self.drop_check(id);
+        let exists = self.drop_check(id);
         self.refresh_aliases(at);
-        is_there
+        exists
     }
 
     fn drop_check(&mut self, id: &str) -> bool {
         let Some(row) = self.checks.remove(id) else {
             return false;
         };
-        self.plan = self.next();
+        self.checks_version = self.next();
         let service = row.check.service_id.clone();
         self.gone_checks.insert(id.to_owned(), service);
         true
@@ -255,7 +256,7 @@ impl Table {
 
     /// Like [`Self::update`], but doesn't refresh alias checks.
     pub(super) fn set_state(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
-        let (rules, number) = (self.rules, self.next());
+        let (rules, version) = (self.rules, self.next());
         let Some(row) = self.checks.get_mut(id) else {
             return false;
         };
@@ -265,28 +266,28 @@ impl Table {
             Health::Critical => row.critical_since.or(Some(at.now)),
             Health::Passing | Health::Warning => None,
         };
-        let reaped = row.reaped_at();
-        let is_other = row.check.status != status;
-        if !is_other && row.check.output == output {
-            self.wake_at(reaped);
+        let deregister_at = row.deregister_at();
+        let is_new_status = row.check.status != status;
+        if !is_new_status && row.check.output == output {
+            self.wake_at(deregister_at);
             return false;
         }
         // Do not defer the catalogue write for a check's first output, since that output explains
         // the state of a new check.
         let is_first = row.check.output.is_empty();
-        let needs_sync = is_other || is_first || rules.output_defer.is_zero();
+        let needs_sync = is_new_status || is_first || rules.output_defer.is_zero();
         let check = Arc::make_mut(&mut row.check);
         check.status = status;
         output.clone_into(&mut check.output);
         if needs_sync {
-            row.stamp.changed = number;
+            row.sync.changed = version;
             row.output_due = None;
         } else if row.output_due.is_none() {
             let defer = rules.output_defer;
             row.output_due = Some(at.now + defer / 2 + defer.mul_f64(at.jitter));
         }
         let due = row.output_due;
-        self.wake_at(reaped);
+        self.wake_at(deregister_at);
         self.wake_at(due);
         needs_sync
     }
@@ -316,7 +317,7 @@ impl Table {
 
 impl CheckRow {
     /// When the check's service is deregistered, if the check stays critical.
-    pub(super) fn reaped_at(&self) -> Option<Instant> {
+    pub(super) fn deregister_at(&self) -> Option<Instant> {
         let after = self.definition.as_ref()?.deregister_after;
         let is_bound = !after.is_zero() && !self.check.service_id.is_empty();
         self.critical_since

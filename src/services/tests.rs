@@ -73,8 +73,8 @@ impl World {
         Some((found.check.status, found.check.output.clone()))
     }
 
-    async fn speak(&self, id: &str, status: Health, text: &str) {
-        if self.services.speak(id, status, text).await.unwrap() {
+    async fn update_ttl(&self, id: &str, status: Health, text: &str) {
+        if self.services.update_ttl(id, status, text).await.unwrap() {
             self.services.synced().await.unwrap();
         }
     }
@@ -91,7 +91,9 @@ async fn a_service_is_in_the_catalogue_when_its_registration_is_done_and_gone_wi
     assert_eq!(world.service_ids(), ["web"]);
     let critical = (Health::Critical, String::new());
     assert_eq!(world.health("service:web"), Some(critical));
-    world.speak("service:web", Health::Passing, "fine").await;
+    world
+        .update_ttl("service:web", Health::Passing, "fine")
+        .await;
     let fine = (Health::Passing, "fine".to_owned());
     assert_eq!(world.health("service:web"), Some(fine));
     world.services.deregister("web").await.unwrap();
@@ -106,7 +108,9 @@ async fn a_check_that_nobody_speaks_for_is_critical_after_its_time() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     for _ in 0..3 {
-        world.speak("service:web", Health::Passing, "fine").await;
+        world
+            .update_ttl("service:web", Health::Passing, "fine")
+            .await;
         sleep(Duration::from_secs(29)).await;
         assert_eq!(world.health("service:web").unwrap().0, Health::Passing);
     }
@@ -125,10 +129,10 @@ async fn a_service_that_is_critical_for_too_long_goes() {
     let mut body = with_ttl("web");
     body["Check"]["DeregisterCriticalServiceAfter"] = json!("90s");
     world.register(body).await;
-    world.speak("service:web", Health::Critical, "").await;
+    world.update_ttl("service:web", Health::Critical, "").await;
     sleep(Duration::from_mins(1)).await;
-    world.speak("service:web", Health::Warning, "").await;
-    world.speak("service:web", Health::Critical, "").await;
+    world.update_ttl("service:web", Health::Warning, "").await;
+    world.update_ttl("service:web", Health::Critical, "").await;
     sleep(Duration::from_secs(85)).await;
     assert_eq!(world.service_ids(), ["web"], "counted anew");
     sleep(Duration::from_secs(10)).await;
@@ -139,12 +143,12 @@ async fn a_service_that_is_critical_for_too_long_goes() {
 async fn output_waits_while_the_state_is_the_same() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
-    world.speak("service:web", Health::Passing, "1").await;
+    world.update_ttl("service:web", Health::Passing, "1").await;
     let written = || world.catalogue.written.lock().unwrap().len();
     let before = written();
     let begun = Instant::now();
     while world.health("service:web").unwrap().1 == "1" {
-        world.speak("service:web", Health::Passing, "2").await;
+        world.update_ttl("service:web", Health::Passing, "2").await;
         sleep(Duration::from_secs(10)).await;
     }
     let waited = begun.elapsed();
@@ -269,7 +273,9 @@ async fn registrations_of_one_moment_are_one_command() {
 async fn all_is_there_after_a_restart_and_no_check_flaps() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
-    world.speak("service:web", Health::Passing, "fine").await;
+    world
+        .update_ttl("service:web", Health::Passing, "fine")
+        .await;
     let mut run = with_ttl("run");
     // No process listens there, and the first run comes within a second.
     run["Check"] = json!({"TCP": "127.0.0.1:1", "Interval": "1h", "Status": "passing"});
@@ -321,7 +327,7 @@ async fn a_check_stands_for_another_service() {
         .register(json!({"Name": "web", "Check": {"AliasService": "db"}}))
         .await;
     assert_eq!(world.health("service:web").unwrap().0, Health::Critical);
-    world.speak("service:db", Health::Passing, "").await;
+    world.update_ttl("service:db", Health::Passing, "").await;
     assert_eq!(world.health("service:web").unwrap().0, Health::Passing);
     world.services.deregister("db").await.unwrap();
     world.services.synced().await.unwrap();
@@ -368,7 +374,7 @@ async fn what_is_said_is_cut_to_its_bound() {
     services.register_check(check).await.unwrap();
     advance(Duration::from_secs(1)).await;
     services
-        .speak("x", Health::Passing, "12\u{e4}45")
+        .update_ttl("x", Health::Passing, "12\u{e4}45")
         .await
         .unwrap();
     let output = services.checks()[0].check.output.clone();
@@ -391,7 +397,7 @@ async fn a_rejected_write_is_an_error_until_it_is_repaired() {
     }));
     let services = &world.services;
     services
-        .speak("service:web", Health::Passing, "")
+        .update_ttl("service:web", Health::Passing, "")
         .await
         .unwrap();
     for _ in 0..2 {
@@ -443,7 +449,9 @@ async fn a_stored_registration_takes_effect_even_if_the_client_hangs_up() {
 async fn a_ttl_check_from_a_file_keeps_its_state_across_a_restart() {
     let files = [with_ttl("web")];
     let world = World::on(Arc::default(), Arc::default(), &files).await;
-    world.speak("service:web", Health::Passing, "fine").await;
+    world
+        .update_ttl("service:web", Health::Passing, "fine")
+        .await;
     let world = world.restarted(&files).await;
     let fine = (Health::Passing, "fine".to_owned());
     assert_eq!(world.health("service:web"), Some(fine));
@@ -492,7 +500,10 @@ async fn the_files_of_services_and_checks_are_pinned() {
         .register(definition(full_service()), false)
         .await
         .unwrap();
-    written.speak("ttl", Health::Passing, "fine").await.unwrap();
+    written
+        .update_ttl("ttl", Health::Passing, "fine")
+        .await
+        .unwrap();
     written.maintain(None, true, "work").await.unwrap();
     let files = keeper.files.lock().unwrap().clone();
     let lines = files.iter().map(|((folder, name), bytes)| {

@@ -1,4 +1,4 @@
-//! Questions and answers as a client sees them, with a made-up catalogue.
+//! DNS queries and responses as a client sees them, with a fake catalogue.
 
 mod hosts;
 mod names;
@@ -28,7 +28,7 @@ pub(super) fn settings(hcl: &str) -> DnsConfig {
     let words = [
         "agent".to_owned(),
         "--dev".to_owned(),
-        // Off unless a test is about it: the records would be in most expected answers.
+        // Disable node metadata records by default, because they would clutter most responses.
         "--hcl=dns_config { enable_additional_node_meta_txt = false }".to_owned(),
         format!("--hcl={hcl}"),
     ];

@@ -1,4 +1,4 @@
-//! Questions over real sockets on loopback.
+//! DNS queries over real sockets on loopback.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::super::{DnsError, Ports, QUESTION_BYTES_MAX, tcp};
+use super::super::{DnsError, Ports, QUERY_BYTES_MAX, tcp};
 use super::*;
 
 const ANY_PORT: &str = "ports { dns = 0 }";
@@ -102,7 +102,7 @@ async fn a_question_that_waits_holds_up_no_other() {
 async fn a_length_that_no_question_has_ends_the_connection() {
     let (addr, ..) = serve("").await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
-    let length = u16::try_from(QUESTION_BYTES_MAX + 1).unwrap();
+    let length = u16::try_from(QUERY_BYTES_MAX + 1).unwrap();
     stream.write_u16(length).await.unwrap();
     assert_eq!(stream.read(&mut [0; 1]).await.unwrap(), 0);
 }

@@ -38,7 +38,7 @@ pub enum ClientError {
         /// The path below the endpoint.
         path: String,
     },
-    /// A token that cannot be sent in a header.
+    /// The ACL token is not a valid HTTP header value.
     #[error("the token contains a character that cannot be sent in a header")]
     Token,
     /// Sending the request or reading the response failed. The message matches Go's.
@@ -54,9 +54,9 @@ pub enum ClientError {
     /// The agent accepts connections but does not answer anything, for example because its process
     /// is stopped.
     #[error(
-        "{verb} \"{url}\": the agent at {addr} accepts connections but has not responded \
-         for {seconds} s: check whether its process is hung or stopped (state D or T in `ps`), \
-         and resume or restart it"
+        "{verb} \"{url}\": the agent at {addr} accepts connections but has \
+         not responded for {seconds} s: check whether its process is hung or stopped \
+         (state D or T in `ps`), and resume or restart it"
     )]
     Silent {
         /// The method: Get, Put, Post or Delete.

@@ -12,16 +12,16 @@ use tokio::time::timeout;
 /// Timeouts for detecting a hung agent.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Liveness {
-    /// How long a request may stay unanswered before each probe of whether the agent is hung.
+    /// Time between liveness probes while a request is pending.
     pub(super) probe_interval: Duration,
     /// How long the agent may take to respond to a probe.
     pub(super) probe_timeout: Duration,
 }
 
 impl Liveness {
-    /// The default timeouts. An agent waits up to 7 s for a leader before it fails a request, so
-    /// one request rarely causes more than one probe. An agent that needs over 4 s to answer a
-    /// probe is unusable.
+    /// The default timeouts. The probe interval exceeds the 7 s that an agent waits for a leader,
+    /// so most requests end before the first probe. An agent that needs over 4 s to answer a probe
+    /// is unusable.
     pub(super) const DEFAULT: Self = Self {
         probe_interval: Duration::from_secs(8),
         probe_timeout: Duration::from_secs(4),

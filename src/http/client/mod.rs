@@ -33,15 +33,15 @@ const ADDRESS_DEFAULT: &str = "127.0.0.1:8500";
 /// Maximum response size in bytes. Large enough to list every key of a reasonably sized KV store.
 const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Connect timeout. The agent is usually local, and this allows for two lost packets (retransmitted
-/// after 1 and 3 s). It is shorter than the hang detection timeout, so [`ClientError::Silent`] is
-/// reported only if the agent accepted the connection.
+/// Connect timeout. It allows for two lost SYN packets, which are resent after 1 and 3 s. It must
+/// be shorter than the hang detection timeout, or an unreachable agent would be reported as hung
+/// ([`ClientError::Silent`]).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Request timeout for a responsive agent. The slowest request, a graceful leave, takes up to 30 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// A token that is sent with each request. It is redacted in `Debug` output.
+/// A credential, such as an ACL token, that is sent with each request. `Debug` output redacts it.
 #[derive(Clone)]
 pub struct Token(String);
 
@@ -68,7 +68,7 @@ pub struct Access {
     pub wants_tls: bool,
     /// The trusted CAs and the client certificate.
     pub tls: tls::Caller,
-    /// The token for each request.
+    /// The ACL token, sent as `X-Consul-Token`.
     pub token: Option<Token>,
     /// HTTP basic auth credentials (`user:password`), for a proxy in front of the agent.
     pub login: Option<Token>,
@@ -407,7 +407,7 @@ fn status_error(status: StatusCode, body: &[u8]) -> ClientError {
     }
 }
 
-/// The method as Go's errors spell it.
+/// The HTTP method as Go's error messages spell it, such as `Get`.
 const fn verb(method: &Method) -> &'static str {
     match *method {
         Method::PUT => "Put",

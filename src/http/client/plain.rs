@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use rustls::{ClientConfig, RootCertStore};
 
-/// A TLS configuration that trusts no certificates, so that no `https` URL can be used by accident.
-/// reqwest is built with TLS for the cloud discovery providers, and refuses to create a client
-/// without a configuration.
+/// A placeholder TLS configuration for a plain HTTP client. reqwest requires one, because its TLS
+/// feature is enabled for the cloud discovery providers. It trusts no certificates, so an
+/// accidental `https` request fails.
 ///
 /// # Errors
 /// If this build lacks the necessary cryptography, which no input can cause.

@@ -20,20 +20,22 @@ const OMITTED: [&str; 9] = [
 ];
 
 impl Expression {
-    pub(super) fn takes(&self, object: &Value) -> Result<bool, FilterError> {
+    pub(super) fn matches(&self, object: &Value) -> Result<bool, FilterError> {
         match self {
             Self::All(parts) => {
                 // Don't short-circuit, so that an invalid selector in any operand is always an
                 // error.
-                let taken: Result<Vec<bool>, _> = parts.iter().map(|p| p.takes(object)).collect();
-                Ok(taken?.into_iter().all(|is_so| is_so))
+                let results: Result<Vec<bool>, _> =
+                    parts.iter().map(|p| p.matches(object)).collect();
+                Ok(results?.into_iter().all(|is_match| is_match))
             }
             Self::Any(parts) => {
-                let taken: Result<Vec<bool>, _> = parts.iter().map(|p| p.takes(object)).collect();
-                Ok(taken?.into_iter().any(|is_so| is_so))
+                let results: Result<Vec<bool>, _> =
+                    parts.iter().map(|p| p.matches(object)).collect();
+                Ok(results?.into_iter().any(|is_match| is_match))
             }
-            Self::Not(part) => Ok(!part.takes(object)?),
-            Self::Match(part) => part.takes(object, 0),
+            Self::Not(part) => Ok(!part.matches(object)?),
+            Self::Match(part) => part.matches(object, 0),
         }
     }
 }
@@ -41,20 +43,20 @@ impl Expression {
 impl Match {
     /// Resolves the selector from segment `depth` onwards, and tests the value found. A list of
     /// objects matches if any element does.
-    fn takes(&self, value: &Value, depth: usize) -> Result<bool, FilterError> {
+    fn matches(&self, value: &Value, depth: usize) -> Result<bool, FilterError> {
         let Some(name) = self.selector.get(depth) else {
-            return Ok(self.holds(value)? != self.is_negated);
+            return Ok(self.test_value(value)? != self.is_negated);
         };
         // The result if the selector names a missing map key: `is empty` is true and every other
         // test is false. A negated operator inverts that.
         let missing = Ok(matches!(self.test, Test::IsEmpty) != self.is_negated);
         match (value, value.get(name)) {
-            (_, Some(inner)) => self.takes(inner, depth + 1),
+            (_, Some(inner)) => self.matches(inner, depth + 1),
             (Value::Array(items), _) => items
                 .iter()
-                .try_fold(false, |any, item| Ok(self.takes(item, depth)? || any)),
+                .try_fold(false, |any, item| Ok(self.matches(item, depth)? || any)),
             (Value::Object(_) | Value::Null, _) if OMITTED.contains(&name.as_str()) => {
-                self.takes(&Value::Null, depth + 1)
+                self.matches(&Value::Null, depth + 1)
             }
             (Value::Null, _) => missing,
             (Value::Object(_), _) if depth > 0 => missing,
@@ -62,10 +64,10 @@ impl Match {
         }
     }
 
-    fn holds(&self, value: &Value) -> Result<bool, FilterError> {
+    fn test_value(&self, value: &Value) -> Result<bool, FilterError> {
         match (&self.test, value) {
             (Test::Equals(text), Value::Null) => Ok(text.is_empty() || text == "false"),
-            (_, Value::Null) => self.holds(&Value::String(String::new())),
+            (_, Value::Null) => self.test_value(&Value::String(String::new())),
             (Test::Equals(text), Value::String(own)) => Ok(own == text),
             (Test::Equals(text), Value::Bool(own)) => Ok(parse_switch(text) == Some(*own)),
             (Test::Equals(text), Value::Number(own)) => self.equals(own, text),

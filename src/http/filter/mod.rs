@@ -25,9 +25,9 @@ const DEPTH_MAX: usize = 32;
 /// Maximum number of regular expressions in a filter, well above what real filters need.
 const PATTERNS_MAX: usize = 16;
 
-/// Maximum total size of a filter's compiled regular expressions, in bytes, split equally among
-/// them. A pattern that names a hundred nodes fits, and filtering one member takes at most a
-/// millisecond.
+/// Maximum total size of a filter's compiled regular expressions, in bytes. Each gets an equal
+/// share. The limit keeps matching under a millisecond per member, and still fits a pattern that
+/// lists a hundred nodes.
 const PATTERNS_BYTES: usize = 32 * 1024;
 
 /// Maximum number of capture groups in a regular expression, counting the whole match as one.
@@ -110,7 +110,7 @@ impl Filter {
     ///
     /// # Errors
     /// The object has no such field, or the operator cannot be applied to it.
-    pub(super) fn takes(&self, object: &Value) -> Result<bool, FilterError> {
-        self.0.takes(object)
+    pub(super) fn matches(&self, object: &Value) -> Result<bool, FilterError> {
+        self.0.matches(object)
     }
 }

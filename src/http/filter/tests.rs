@@ -15,8 +15,8 @@ fn member() -> Value {
     })
 }
 
-fn takes(text: &str) -> Result<bool, FilterError> {
-    Filter::new(text)?.takes(&member())
+fn matches(text: &str) -> Result<bool, FilterError> {
+    Filter::new(text)?.matches(&member())
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn each_operator_says_yes_and_no() {
         ("Name matches `^db`", false),
         ("Name not matches `^db`", true),
     ] {
-        assert_eq!(takes(text), Ok(expected), "{text}");
+        assert_eq!(matches(text), Ok(expected), "{text}");
     }
 }
 
@@ -66,7 +66,7 @@ fn or_binds_less_than_and_and_both_less_than_not() {
         (format!("not not {yes}"), true),
         (format!("{no} or {no} or {yes}"), true),
     ] {
-        assert_eq!(takes(&text), Ok(expected), "{text}");
+        assert_eq!(matches(&text), Ok(expected), "{text}");
     }
 }
 
@@ -105,7 +105,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
         (&deep, "nested more than 32 deep"),
         (&long, "at most 8192 bytes"),
     ] {
-        let error = takes(text).unwrap_err().to_string();
+        let error = matches(text).unwrap_err().to_string();
         assert!(error.contains(tokens), "{text}: {error}");
         assert_eq!(error.lines().count(), 1, "{text}");
     }
@@ -115,7 +115,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
 fn what_regular_expressions_are_compiled_to_is_bounded_for_all_of_them_together() {
     let times = |count: usize, pattern: &str| {
         let parts = vec![format!("Name matches `{pattern}`"); count];
-        takes(&parts.join(" or "))
+        matches(&parts.join(" or "))
     };
     let names: Vec<String> = (0..100).map(|node| format!("web-{node:03}")).collect();
     let fits = "(?:a?){300}b";
@@ -142,6 +142,6 @@ fn what_regular_expressions_are_compiled_to_is_bounded_for_all_of_them_together(
 proptest! {
     #[test]
     fn no_text_panics(text in "[ ()\\[\\]=!\"`a-zA-Z.0-9\\\\]{0,60}") {
-        drop(takes(&text));
+        drop(matches(&text));
     }
 }

@@ -76,8 +76,9 @@ impl Metrics {
         lines.join("\n") + "\n"
     }
 
-    /// Formats one statsd line per value. `tags` is `Some` if the server supports tags, and labels
-    /// are then sent as additional tags. Otherwise labels are appended to the name, as in Consul.
+    /// Formats one statsd line per value. For a statsd server that supports tags, `tags` holds the
+    /// configured tags, and a gauge's labels are added to them. With `None`, labels are appended to
+    /// the metric name, as in Consul.
     pub(crate) fn statsd(&self, tags: Option<&[String]>) -> Vec<String> {
         let line = |name: &str, value: String, mut all: Vec<String>| {
             all.extend_from_slice(tags.unwrap_or_default());

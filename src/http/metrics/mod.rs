@@ -82,16 +82,16 @@ impl Gauge {
         self
     }
 
-    /// The gauge name including the host name, if enabled, for sinks that cannot otherwise tell
-    /// which machine sent a value.
+    /// The gauge name with the host name in it, unless `disable_hostname` is set. Some metrics
+    /// sinks have no other way to tell which machine sent a value.
     fn host_name(&self) -> &str {
         self.with_host.as_deref().unwrap_or(&self.name)
     }
 }
 
-/// Builds the `quorate.*` gauges. The `why` gauge has one series per readiness [`Reason`], which
-/// explains why the agent is or is not ready. The current reason is 1 and all others are 0, so that
-/// alerts can refer to reasons that have never occurred.
+/// Builds the `quorate.*` gauges. `quorate.why` has one series for each [`Reason`] why an agent may
+/// be ready or not. The current reason has the value 1. All others are exported as 0, so that an
+/// alert can refer to a reason that has not occurred yet.
 fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
     let reasons = Reason::ALL.iter().map(|reason| {

@@ -205,7 +205,7 @@ async fn a_leave_runs_to_its_end_though_the_client_hangs_up() {
     stream.write_all(request).await.unwrap();
     served.node.left.notified().await;
     drop(stream);
-    // The server notices that the connection was closed: it ends with its last connection.
+    // The server stops only after its last connection ends, which proves that it saw the close.
     served.stop();
     served.server.await.unwrap();
     served.node.may_leave.notify_one();
@@ -217,7 +217,7 @@ async fn a_leave_runs_to_its_end_though_the_client_hangs_up() {
 async fn a_panic_behind_an_endpoint_ends_the_server() {
     let served = serve_fake().await;
     assert_eq!(get(&served, "/v1/agent/version").await.status, 200);
-    // Without members, the simulated agent panics when it is asked for itself.
+    // With no members, the simulated agent panics when asked to describe itself.
     served.node.members.lock().unwrap().clear();
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let request = b"GET /v1/agent/version HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -23,7 +23,7 @@ fn client(addr: SocketAddr) -> Client {
     Client::new(Some(&addr.to_string()), None).unwrap()
 }
 
-/// The ways to write an address.
+/// The hint that lists the valid address formats.
 const WAYS: &str = "use host:port, http://host:port, https://host:port or unix:///path";
 
 #[tokio::test]
@@ -92,9 +92,9 @@ async fn an_agent_that_takes_the_connection_and_is_silent_is_given_up_with_what_
     let begun = Instant::now();
     let sent = client(addr).get("/v1/agent/why", "", &[]).await;
     let text = format!(
-        "Get \"http://{addr}/v1/agent/why\": the agent at {addr} accepts connections but has not responded \
-         for 12 s: check whether its process is hung or stopped (state D or T in `ps`), \
-         and resume or restart it"
+        "Get \"http://{addr}/v1/agent/why\": the agent at {addr} accepts connections but has \
+         not responded for 12 s: check whether its process is hung or stopped \
+         (state D or T in `ps`), and resume or restart it"
     );
     assert_eq!(sent.unwrap_err().to_string(), text);
     assert_eq!(begun.elapsed().as_secs(), 12);

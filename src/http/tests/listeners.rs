@@ -60,7 +60,7 @@ impl Files {
     }
 }
 
-/// Serves a made-up agent until the guard is dropped.
+/// Serves a fake agent until the guard is dropped.
 fn serve(listener: Listener) -> DropGuard {
     let stop = CancellationToken::new();
     let api = Api::new(Arc::new(FakeNode::default()));
@@ -150,7 +150,7 @@ async fn a_certificate_that_signed_itself_is_its_own_ca() {
         },
         ..Access::default()
     });
-    // The certificate's only mistake is that it contains no address.
+    // The certificate is valid, except that it lists no IP address.
     let why = told.await.unwrap_err();
     assert!(why.contains("-tls-server-name"), "{why}");
 }

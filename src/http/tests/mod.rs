@@ -17,7 +17,7 @@ use reqwest::header::HeaderMap;
 use super::fake::{Served, serve_fake};
 use super::node::NodeError;
 
-/// An answer as the client gets it.
+/// An HTTP response as the client receives it.
 #[derive(Debug)]
 struct Seen {
     status: u16,

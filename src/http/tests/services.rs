@@ -1,4 +1,4 @@
-//! Services and checks of the agent, requested in the ways of common programs.
+//! The agent's service and check endpoints, called as common clients call them.
 
 use serde_json::{Value, json};
 

@@ -66,7 +66,7 @@ async fn whoever_names_the_last_answer_waits_for_another_one_and_not_for_ages() 
     let hash = first.header("x-consul-contenthash");
     served.node.report.lock().unwrap().held *= 2;
     let held = format!("/v1/agent/why?hash={hash}");
-    // Until the wait is over, only ages change.
+    // The request blocks for the whole wait, because only elapsed times change in the report.
     let same = get(&served, &format!("{held}&wait=1ms")).await;
     assert_eq!(same.header("x-consul-contenthash"), hash);
     // Clear the notification of the earlier requests.

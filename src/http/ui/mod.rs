@@ -51,8 +51,8 @@ pub(super) struct Page {
     is_on: bool,
     /// The URL path of the page, with a leading and a trailing slash.
     path: String,
-    /// The HTML before (`head`) and after (`tail`) the point where per-request attributes are
-    /// inserted.
+    /// The HTML document, split into `head` and `tail`. Each request inserts its `data-` attributes
+    /// between the two.
     head: String,
     tail: String,
     /// HTML attributes that are the same for every request: label and datacenter.

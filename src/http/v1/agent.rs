@@ -54,8 +54,8 @@ pub(in crate::http) async fn reload(context: Context, _request: ApiRequest) -> H
 /// Joins another agent, whose address is given in the URL path.
 pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
     match context.node.join(&request.rest).await {
-        // Consul's clients expect a join to this agent's own address to succeed. `quorate join`
-        // passes `?others` to get an error instead.
+        // Report success for a join to this agent's own address, as Consul's clients expect.
+        // `quorate join` passes `?others` to get the error instead.
         Err(NodeError::Failed(text))
             if text.ends_with(OWN_ADDRESS) && !request.params.has("others") =>
         {

@@ -59,7 +59,7 @@ pub(in crate::http) async fn fail(context: Context, request: ApiRequest) -> Hand
 
 async fn note(context: Context, request: ApiRequest, status: Health) -> HandlerResult {
     let note = request.params.value("note").unwrap_or_default();
-    speak(&context, &request.rest, status, note).await
+    update_ttl(&context, &request.rest, status, note).await
 }
 
 /// Sets the check named in the URL path to the health state given in the request body.
@@ -71,14 +71,14 @@ pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> Ha
         .parse()
         .map_err(|_other| Refusal::bad(format!("Invalid check status: '{status}'")))?;
     let output = body.text("Output")?;
-    speak(&context, &id, status, &output).await
+    update_ttl(&context, &id, status, &output).await
 }
 
 /// Sets the state of a TTL check. If the update must reach the catalogue immediately, for example
 /// because the state changed, also waits for that write.
-async fn speak(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
+async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
-    if services.speak(id, status, text).await? {
+    if services.update_ttl(id, status, text).await? {
         return Ok(reply_after_sync(services).await);
     }
     Ok(Reply::empty())

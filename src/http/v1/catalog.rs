@@ -134,7 +134,7 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
     let (query, wanted) = instances(&request)?;
     let shape = |answer| match answer {
         Answer::Instances(instances) => {
-            let instances = instances.iter().filter(|one| wanted.takes(one));
+            let instances = instances.iter().filter(|one| wanted.matches(one));
             Ok(instances.map(ServiceNodeJson::from).collect())
         }
         _ => Err(Refusal::mismatch()),
@@ -144,15 +144,15 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
 
 /// The `?tag` and `?node-meta` filters for service instances.
 #[derive(Debug)]
-pub(in crate::http) struct Wanted {
+pub(in crate::http) struct InstanceFilter {
     tags: Vec<String>,
     node_meta: Vec<(String, String)>,
 }
 
-impl Wanted {
+impl InstanceFilter {
     /// Whether an instance has all wanted tags, ignoring case, and its node has all wanted
     /// metadata.
-    pub(in crate::http) fn takes(&self, instance: &Instance) -> bool {
+    pub(in crate::http) fn matches(&self, instance: &Instance) -> bool {
         let own = &instance.service.service.tags;
         let has = |tag: &String| own.iter().any(|own| own.eq_ignore_ascii_case(tag));
         self.tags.iter().all(has) && has_meta(&instance.node, &self.node_meta)
@@ -160,10 +160,10 @@ impl Wanted {
 }
 
 /// Builds the query for the service named in the URL path, and the filters for its instances.
-pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Wanted), Refusal> {
+pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, InstanceFilter), Refusal> {
     request.require_rest("service name")?;
     let tags = request.params.values("tag").filter(|tag| !tag.is_empty());
-    let wanted = Wanted {
+    let wanted = InstanceFilter {
         tags: tags.map(str::to_owned).collect(),
         node_meta: request.params.node_meta(),
     };

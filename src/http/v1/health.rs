@@ -32,7 +32,7 @@ pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> Han
         "any" | "" => None,
         text => match text.parse() {
             Ok(state) => Some(state),
-            // An unknown state has no checks.
+            // Return an empty list for an unknown health state.
             Err(_no_state) => return Ok(Reply::json::<[u8]>(&request.params, &[])?.with_index(1)),
         },
     };
@@ -84,7 +84,7 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
         Answer::Instances(instances) => {
             let instances = instances
                 .iter()
-                .filter(|one| wanted.takes(one))
+                .filter(|one| wanted.matches(one))
                 .filter(|one| !passing || one.health() == Health::Passing);
             Ok(instances.map(InstanceJson::from).collect())
         }

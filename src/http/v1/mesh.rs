@@ -10,8 +10,8 @@ use crate::http::endpoint::Context;
 use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
-/// Lists the service mesh root certificates. Clients block until a root exists, so a placeholder is
-/// generated on the first request. Its key is discarded, and nothing is signed with it.
+/// Lists the service mesh root certificates. Some clients wait at startup until a root exists, so
+/// the first request generates a placeholder. Its private key is discarded.
 pub(in crate::http) async fn roots(context: Context, request: ApiRequest) -> HandlerResult {
     static ROOT: OnceLock<Value> = OnceLock::new();
     let made = if let Some(root) = ROOT.get() {

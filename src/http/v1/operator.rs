@@ -48,7 +48,7 @@ pub(in crate::http) async fn transfer_leader(
     Reply::json(&request.params, &SuccessJson { success: true })
 }
 
-/// Abandons a stuck attempt to bootstrap a cluster, which this server had promised to take part in.
+/// Withdraws this server from a stuck attempt to bootstrap a cluster.
 pub(in crate::http) async fn abandon_founding(
     context: Context,
     request: ApiRequest,

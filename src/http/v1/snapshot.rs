@@ -23,8 +23,8 @@ use crate::state::{Answer, Command, RestoreStep};
 /// of a KV value, and is small enough not to delay heartbeats.
 const CHUNK_BYTES: usize = 512 * 1024;
 
-/// How long a snapshot upload may stall before it fails. Other request bodies must arrive in full
-/// within the same time.
+/// Maximum pause in a snapshot upload. There is no limit on the total time, because snapshots can
+/// be large.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
@@ -50,13 +50,13 @@ async fn save(context: Context, request: ApiRequest) -> HandlerResult {
 }
 
 async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
-    // An archive is held in memory, so only one restore runs at a time.
-    let turn = Arc::clone(&context.restoring).lock_owned().await;
+    // Run one restore at a time, because each holds a whole archive in memory.
+    let guard = Arc::clone(&context.restoring).lock_owned().await;
     let compressed = receive(request.into_body()).await?;
     // Restore in a separate task, so that a client that disconnects leaves no partial upload on the
     // servers.
     let restoring = tokio::spawn(async move {
-        let _turn = turn;
+        let _guard = guard;
         let archive = verify(compressed).await;
         let archive = archive
             .map_err(|error| Refusal::failed(format!("failed to read snapshot file: {error}")))?;

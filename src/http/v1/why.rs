@@ -10,9 +10,9 @@ use crate::http::reply::{HandlerResult, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
-/// How often a blocking request polls the agent's readiness report. Polling is needed because a
-/// hung main loop sends no change notification. The interval equals the time after which the loop
-/// is considered hung.
+/// How often a blocking request rereads the agent's readiness report. Polling detects a hung main
+/// loop, which cannot send a change notification. The interval matches the time after which the
+/// loop counts as hung.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,
@@ -35,7 +35,7 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
 
 /// What each server reports about itself.
 pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> HandlerResult {
-    let words = context.node.servers_why().await.into_iter();
-    let words: Vec<ServerWhyJson> = words.map(ServerWhyJson::from).collect();
-    Reply::json(&request.params, &words)
+    let reports = context.node.servers_why().await.into_iter();
+    let reports: Vec<ServerWhyJson> = reports.map(ServerWhyJson::from).collect();
+    Reply::json(&request.params, &reports)
 }

@@ -27,7 +27,7 @@ pub(super) async fn follow(
         match catalogue.look(node.to_owned(), seen).await {
             Ok((index, found)) => {
                 seen = Some(index);
-                services.report(run, id, &judge(found.as_ref(), node, service));
+                services.report(run, id, &evaluate(found.as_ref(), node, service));
             }
             Err(why) => {
                 seen = None;
@@ -39,13 +39,13 @@ pub(super) async fn follow(
     }
 }
 
-fn judge(found: Option<&NodeItems>, node: &str, service: &str) -> Outcome {
+fn evaluate(found: Option<&NodeItems>, node: &str, service: &str) -> Outcome {
     let Some(found) = found else {
         return Outcome::critical(format!("node {node} could not be found"));
     };
     let mut known = found.services.iter();
-    let is_there = known.any(|entry| entry.service.id == service);
+    let exists = known.any(|entry| entry.service.id == service);
     let checks = found.checks.iter().map(|entry| Arc::clone(&entry.check));
-    let (health, output) = state_of(service, is_there, node, &checks.collect::<Vec<_>>());
+    let (health, output) = state_of(service, exists, node, &checks.collect::<Vec<_>>());
     Outcome { health, output }
 }

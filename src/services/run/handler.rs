@@ -37,7 +37,7 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
         .spawn();
     let mut child = spawned.map_err(|error| format!("exec {program:?}: {error}"))?;
     let _group = ProcessGroup(child.id());
-    let (stdin, mut said) = (child.stdin.take(), Tail::new(OUTPUT_MAX));
+    let (stdin, mut output) = (child.stdin.take(), Tail::new(OUTPUT_MAX));
     let text = format!("{answer}\n");
     let feeding = async {
         if let Some(mut stdin) = stdin {
@@ -45,11 +45,11 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
             drop(stdin.write_all(text.as_bytes()).await);
         }
     };
-    let ((), ended) = tokio::join!(feeding, finish(&mut child, &mut said));
-    let said = said.text_with_count();
+    let ((), ended) = tokio::join!(feeding, finish(&mut child, &mut output));
+    let output = output.text_with_count();
     match ended {
-        Ok(status) if status.success() => Ok(said),
-        Ok(status) => Err(format!("{program:?} failed with {status}: {said}")),
+        Ok(status) if status.success() => Ok(output),
+        Ok(status) => Err(format!("{program:?} failed with {status}: {output}")),
         Err(error) => Err(format!("wait for {program:?}: {error}")),
     }
 }
@@ -73,8 +73,8 @@ async fn send(
     }
     request.body = answer.to_string();
     let tls = Connector::default();
-    let told = timeout(within, http::run(&request, &tls, OUTPUT_MAX)).await;
-    let Ok(Outcome { health, output }) = told else {
+    let result = timeout(within, http::run(&request, &tls, OUTPUT_MAX)).await;
+    let Ok(Outcome { health, output }) = result else {
         let within = duration::format(within);
         return Err(format!("timed out after {within}"));
     };
@@ -98,10 +98,10 @@ mod tests {
             Handler::Program(args.into())
         };
         let long = json!("x".repeat(1 << 20));
-        let said = hand_over(&program("wc -c; echo $CONSUL_INDEX"), 7, &long).await;
-        assert_eq!(said.unwrap().trim(), format!("{}\n7", (1 << 20) + 3));
-        let told = hand_over(&program("echo no; exit 3"), 7, &json!(1)).await;
-        let why = told.unwrap_err();
+        let output = hand_over(&program("wc -c; echo $CONSUL_INDEX"), 7, &long).await;
+        assert_eq!(output.unwrap().trim(), format!("{}\n7", (1 << 20) + 3));
+        let result = hand_over(&program("echo no; exit 3"), 7, &json!(1)).await;
+        let why = result.unwrap_err();
         assert!(
             why.contains("exit status: 3") && why.contains("no"),
             "{why}"

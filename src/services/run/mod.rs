@@ -93,11 +93,11 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
         programs: Semaphore::new(PROGRAMS_MAX),
         catalogue,
     });
-    let mut plans = services.0.plans.subscribe();
+    let mut checks_changed = services.0.checks_changed.subscribe();
     let mut tasks = JoinSet::new();
     let mut running: HashMap<u64, AbortHandle> = HashMap::new();
     loop {
-        plans.mark_unchanged();
+        checks_changed.mark_unchanged();
         let mut wanted = services.runs();
         running.retain(|run, task| {
             let stays = wanted.remove(run).is_some();
@@ -111,7 +111,7 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
             running.insert(run, tasks.spawn(task));
         }
         tokio::select! {
-            changed = plans.changed() => {
+            changed = checks_changed.changed() => {
                 if changed.is_err() {
                     return std::future::pending().await;
                 }
@@ -213,8 +213,8 @@ impl Resources {
 }
 
 impl Services {
-    /// The checks that need a background task to run them. The key is the version number of the
-    /// check's definition, which is unique across all checks.
+    /// The checks that need a background task, keyed by definition version. No two checks share a
+    /// version. Redefining a check changes its key, which restarts its task.
     fn runs(&self) -> HashMap<u64, Arc<CheckDefinition>> {
         self.read(|table| {
             let rows = table.checks.values().filter_map(|row| {
@@ -270,7 +270,7 @@ impl Services {
         for (service, check) in &overdue.to_deregister {
             info!(target: "agent", service, check,
                 "deregistering service that was critical for longer than its check allows");
-            // The service may have been deregistered meanwhile.
+            // Ignore the error, because the service may already have been deregistered.
             drop(self.deregister(service).await);
         }
     }

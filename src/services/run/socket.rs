@@ -61,8 +61,8 @@ pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector)
 /// services ignore empty datagrams.
 pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
     let probe = async {
-        // Allow the DNS lookup at least `SOCKET_TIMEOUT`. `time_limit` is meant for the wait for
-        // "port unreachable", and is usually too short for a DNS retry.
+        // Give the DNS lookup at least `SOCKET_TIMEOUT`. A UDP check's own timeout is usually too
+        // short for the resolver to retry a lost query.
         let found = timeout(time_limit.max(SOCKET_TIMEOUT), lookup_host(address)).await;
         let found = found.map_err(|_elapsed| io::Error::other("name resolution timed out"))?;
         let to = found?.next();
