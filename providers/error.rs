@@ -154,6 +154,15 @@ impl ResolveError {
         self.kind == Kind::Credentials && is_reply
     }
 
+    /// Sets a retry delay if the API rejected the credentials, because some vendors lock out
+    /// callers that retry sooner. A `pause` of zero changes nothing.
+    pub(crate) fn with_login_pause(self, pause: Duration) -> Self {
+        if self.is_refused_login() && !pause.is_zero() {
+            return self.with_pause(pause);
+        }
+        self
+    }
+
     /// Whether and when to try again. Only a wrong query is final: permissions and networks may be
     /// corrected while the agents run.
     pub const fn retry(&self) -> Retry {

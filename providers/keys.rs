@@ -126,6 +126,17 @@ pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Resu
     Err(format!("is {first}a list of {known}, not `{wrong}`"))
 }
 
+/// The values that Go's `strconv.ParseBool`, and therefore go-discover, accepts as booleans.
+pub(crate) const BOOLEANS: &[&str] = &[
+    "true", "false", "1", "0", "t", "f", "T", "F", "TRUE", "FALSE", "True", "False",
+];
+
+/// Parses one of the `BOOLEANS`.
+pub(crate) fn go_bool(text: &str) -> Option<bool> {
+    let is_true = text.starts_with(['t', 'T', '1']);
+    BOOLEANS.contains(&text).then_some(is_true)
+}
+
 /// Maximum number of suggestions for an unknown name.
 const SUGGESTIONS_MAX: usize = 3;
 

@@ -118,7 +118,8 @@ pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> Resolve
         DnsError::Unavailable { .. } => (Kind::Unavailable, "the name servers do not say"),
         DnsError::Shut { .. } => (Kind::Internal, "this lookup cannot ask name servers"),
     };
-    ResolveError::new(kind, lookup.query.provider(), "look up")
+    lookup
+        .error(kind, "look up")
         .with("name", name)
         .with("cause", cause)
         .with_source(error)
@@ -132,7 +133,7 @@ pub(crate) fn min_records(lookup: Lookup<'_>) -> Option<usize> {
 /// Returns an error if the lookup found fewer DNS records than `min_records=` requires.
 pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> {
     let wanted = min_records(lookup).filter(|wanted| found < *wanted)?;
-    let error = ResolveError::new(Kind::Answer, lookup.query.provider(), "look up");
+    let error = lookup.error(Kind::Answer, "look up");
     let counts = format!("{found} records where `min_records` wants {wanted}");
     Some(error.with("reply", &counts))
 }

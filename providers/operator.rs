@@ -22,14 +22,11 @@ the same words. What stands in brackets is not printed: it says what happens nex
 ";
 
 /// An error as the command prints it, with one cause on each line.
-fn chain(what: &str, error: &dyn Error) -> String {
-    let mut text = format!("{what}: {error}");
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        write!(text, "\n  because: {error}").unwrap();
-        cause = error.source();
-    }
-    text
+fn chain(what: &str, error: &(dyn Error + 'static)) -> String {
+    let causes: Vec<_> = crate::error::chain(error)
+        .map(ToString::to_string)
+        .collect();
+    format!("{what}: {}", causes.join("\n  because: "))
 }
 
 fn shown(outcome: &Result<Answer, ResolveError>) -> String {

@@ -93,7 +93,8 @@ pub(crate) fn endpoint(lookup: Lookup<'_>, vendors: &str) -> Result<Url, Resolve
 /// Parses a base URL and adds a slash at its end.
 pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveError> {
     let wrong = |why: &str| {
-        ResolveError::new(Kind::Query, lookup.query.provider(), "find the endpoint")
+        lookup
+            .error(Kind::Query, "find the endpoint")
             .with("cause", why)
     };
     check_url(text).map_err(|why| wrong(&format!("the endpoint {why}")))?;
@@ -143,26 +144,19 @@ async fn identity(lookup: Lookup<'_>) -> Result<Option<Identity>, ResolveError> 
             chain_pem: pem(lookup, chain).await?,
             key_pem: pem(lookup, key).await?,
         })),
-        [_, _] => Err(ResolveError::new(
-            Kind::Query,
-            lookup.query.provider(),
-            "read the client certificate",
-        )
-        .with(
-            "cause",
-            "`client_cert_file` and `client_key_file` go together",
-        )),
+        [_, _] => Err(lookup
+            .error(Kind::Query, "read the client certificate")
+            .with(
+                "cause",
+                "`client_cert_file` and `client_key_file` go together",
+            )),
     }
 }
 
 async fn pem(lookup: Lookup<'_>, path: &str) -> Result<Vec<u8>, ResolveError> {
     let file = lookup.io.files().read(Path::new(path), PEM_BYTES_MAX).await;
     let file = file.map_err(|error| {
-        let failed = ResolveError::new(
-            Kind::Credentials,
-            lookup.query.provider(),
-            "read a certificate file",
-        );
+        let failed = lookup.error(Kind::Credentials, "read a certificate file");
         failed.with("file", path).with_source(error)
     })?;
     Ok(file.bytes)

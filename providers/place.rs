@@ -49,12 +49,8 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
 /// Whether this can be a host name. Underscores are allowed, since container networks use them.
 pub(crate) fn is_name(name: &str) -> bool {
     let is_label = |label: &str| {
-        let letters = label.bytes();
-        !label.is_empty()
-            && label.len() <= 63
-            && letters
-                .into_iter()
-                .all(|c| c.is_ascii_alphanumeric() || c == b'-' || c == b'_')
+        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-' || c == b'_';
+        (1..=63).contains(&label.len()) && label.bytes().all(is_allowed)
     };
     name.len() <= NAME_CHARS_MAX && name.split('.').all(is_label)
 }

@@ -16,14 +16,14 @@ pub const ADDRESS_KEYS: &[Key] = &[
         "addr",
         "kinds of address in order of preference, such as `private_v4,private_v6,public_v4`; overrides `addr_type`",
     )
-    .checked(check_addr),
+    .checked(|text| kinds(text).map(drop)),
     Key::optional(
         "network",
         "only addresses in this network: its name, id, or a range such as `10.0.0.0/8`",
     )
-    .checked(check_network),
+    .checked(|text| network(text).map(drop)),
     Key::optional("port", "port to join at; overrides a port that the provider finds")
-        .checked(check_port),
+        .checked(|text| port(text).map(drop)),
 ];
 
 /// The addresses that a query wants.
@@ -154,18 +154,6 @@ fn is_unusable(host: &Host) -> bool {
         }
         Host::Name(_) => false,
     }
-}
-
-fn check_addr(text: &str) -> Result<(), String> {
-    kinds(text).map(drop)
-}
-
-fn check_network(text: &str) -> Result<(), String> {
-    network(text).map(drop)
-}
-
-fn check_port(text: &str) -> Result<(), String> {
-    port(text).map(drop)
 }
 
 fn kinds(list: &str) -> Result<Vec<AddressKind>, String> {

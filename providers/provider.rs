@@ -130,6 +130,11 @@ pub struct Lookup<'a> {
 const SECRET_BYTES_MAX: usize = 64 << 10;
 
 impl Lookup<'_> {
+    /// Creates an error attributed to the query's provider.
+    pub(crate) const fn error(&self, kind: Kind, operation: &'static str) -> ResolveError {
+        ResolveError::new(kind, self.query.provider(), operation)
+    }
+
     /// The value of `key` in the query. Falls back to the environment variable that the provider
     /// defines for that key, if any.
     pub fn value(&self, key: &str) -> Option<String> {
@@ -150,11 +155,9 @@ impl Lookup<'_> {
         if let Some(text) = self.query.value(key) {
             return Ok(Some(Secret::new(text)));
         }
-        match self.query.value(&format!("{key}_file")) {
-            Some(path) => self
-                .secret_file(&format!("{key}_file"), path)
-                .await
-                .map(Some),
+        let file_key = format!("{key}_file");
+        match self.query.value(&file_key) {
+            Some(path) => self.secret_file(&file_key, path).await.map(Some),
             None => Ok(self.value(key).map(Secret::new)),
         }
     }
@@ -170,11 +173,7 @@ impl Lookup<'_> {
         }
         let variable = self.query.key(key).and_then(|key| key.variable);
         let variable = variable.map_or_else(String::new, |name| format!(" or {name}"));
-        let error = ResolveError::new(
-            Kind::Credentials,
-            self.query.provider(),
-            "find the credentials",
-        );
+        let error = self.error(Kind::Credentials, "find the credentials");
         Err(error.with("cause", &format!("no `{key}`, `{key}_file`{variable}")))
     }
 
@@ -182,11 +181,7 @@ impl Lookup<'_> {
     /// supplied the path, directly or through its environment variable.
     pub(crate) async fn secret_file(&self, key: &str, path: &str) -> Result<Secret, ResolveError> {
         let error = || {
-            let error = ResolveError::new(
-                Kind::Credentials,
-                self.query.provider(),
-                "read the file of a secret",
-            );
+            let error = self.error(Kind::Credentials, "read the file of a secret");
             error.with("key", key).with("file", path)
         };
         let file = self.io.files().read(Path::new(path), SECRET_BYTES_MAX);

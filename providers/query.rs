@@ -124,6 +124,12 @@ impl Query {
         value.filter(|value| !value.is_empty())
     }
 
+    /// The non-empty items of a comma-separated value.
+    pub(crate) fn items<'q>(&'q self, key: &str) -> impl Iterator<Item = &'q str> + use<'q> {
+        let items = self.value(key).unwrap_or_default().split(',');
+        items.map(str::trim).filter(|item| !item.is_empty())
+    }
+
     /// Whether the query has this key, even with an empty value.
     pub(crate) fn has(&self, key: &str) -> bool {
         self.values.contains_key(key)
@@ -240,10 +246,9 @@ fn check_keys(
     for key in all() {
         let value = values.get(key.name).map_or("", String::as_str);
         if !value.is_empty() {
-            let key_name = key.name;
             key.judge(value).map_err(|why| QueryError::Value {
                 provider,
-                key: key_name,
+                key: key.name,
                 why,
             })?;
         }

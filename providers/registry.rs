@@ -99,11 +99,5 @@ pub(crate) async fn resolve_among(
     };
     let pause = provider.pace(lookup.query).refused;
     let outcome = resolve::run(provider, lookup).await;
-    outcome.map_err(|error| {
-        if error.is_refused_login() && !pause.is_zero() {
-            error.with_pause(pause)
-        } else {
-            error
-        }
-    })
+    outcome.map_err(|error| error.with_login_pause(pause))
 }

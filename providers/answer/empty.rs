@@ -24,20 +24,17 @@ impl Answer {
             [] => String::new(),
             places => format!(" in {}", places.join(", ")),
         };
-        let reasons = self.reasons();
+        let mut reasons = self.reasons();
         if reasons.is_empty() {
             return Some(format!("nothing was found{places}"));
         }
         let all = self.seen.len();
-        let mut told = reasons;
-        if told.len() > REASONS_MAX {
-            told.truncate(REASONS_MAX);
-            told.push("and more".to_owned());
+        if reasons.len() > REASONS_MAX {
+            reasons.truncate(REASONS_MAX);
+            reasons.push("and more".to_owned());
         }
-        Some(format!(
-            "{all} found{places}, all left out: {}",
-            told.join("; ")
-        ))
+        let reasons = reasons.join("; ");
+        Some(format!("{all} found{places}, all left out: {reasons}"))
     }
 
     /// Describes why instances were excluded, with one entry per reason, such as
@@ -52,7 +49,7 @@ impl Answer {
         }
         let mut reasons: Vec<_> = known.into_iter().collect();
         reasons.sort_by_key(|(_, (_, count))| std::cmp::Reverse(*count));
-        let told = |(why, (label, count)): (&str, (String, usize))| {
+        let describe = |(why, (label, count)): (&str, (String, usize))| {
             let others = match count {
                 1 => String::new(),
                 2 => " (and 1 other)".to_owned(),
@@ -60,7 +57,7 @@ impl Answer {
             };
             format!("{}{others}", shown(&format!("{label} {why}")))
         };
-        reasons.into_iter().map(told).collect()
+        reasons.into_iter().map(describe).collect()
     }
 }
 

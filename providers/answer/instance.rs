@@ -207,6 +207,7 @@ pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
 const fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => {
+            // 100.64.0.0/10, the range for carrier-grade NAT.
             let is_shared = ip.to_bits() >> 22 == 0x6440_0000 >> 22;
             ip.is_private() || ip.is_loopback() || ip.is_link_local() || is_shared
         }

@@ -60,18 +60,8 @@ pub(super) async fn run(
             Fate::Dropped(_) => {}
         }
     }
-    outcome.map_err(|error| {
-        let pause = provider.pace(query).refused;
-        let is_paused = error.is_refused_login() && !pause.is_zero();
-        explain(
-            if is_paused {
-                error.with_pause(pause)
-            } else {
-                error
-            },
-            provider,
-        )
-    })
+    let pause = provider.pace(query).refused;
+    outcome.map_err(|error| explain(error.with_login_pause(pause), provider))
 }
 
 /// Adds the provider's required permissions to an authentication or authorisation error.

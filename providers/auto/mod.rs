@@ -63,7 +63,6 @@ const KEYS: &[Key] = &[
 
 const RECOGNISE: &str = "recognise the cloud";
 
-/// The provider `auto`.
 #[derive(Debug)]
 pub(crate) struct Auto;
 
@@ -138,13 +137,8 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         let error = ResolveError::new(Kind::Query, NAME, RECOGNISE);
         return Err(error.with("cause", advice));
     }
-    let tag = match (
-        lookup.query.value("tag_key"),
-        lookup.query.value("tag_value"),
-    ) {
-        (Some(key), Some(value)) => Some([key, value]),
-        _ => None,
-    };
+    let value = |key| lookup.query.value(key);
+    let tag = value("tag_key").zip(value("tag_value")).map(<[_; 2]>::from);
     // Some clouds require a tag. Check that first, so that the query fails without any request.
     if let Some(advice) = plan::without_group(cloud).filter(|_advice| tag.is_none()) {
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");

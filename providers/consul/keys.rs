@@ -5,6 +5,7 @@
 //! not used: `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked), `CONSUL_HTTP_AUTH`,
 //! `CONSUL_CAPATH` and `CONSUL_TLS_SERVER_NAME`.
 
+use crate::keys::go_bool;
 use crate::options::{NO_PROXY, PROXY, check_url};
 use crate::{Key, Kind, Lookup, Query, QueryError, ResolveError, Secret};
 
@@ -101,7 +102,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let has = |key: &str| query.value(key).is_some();
     let source = source(query);
     let is_service = matches!(source, "health" | "catalog");
-    if is_service && list(query, "service").next().is_none() {
+    if is_service && query.items("service").next().is_none() {
         return Err(QueryError::MissingKey {
             provider: NAME,
             key: "service",
@@ -129,8 +130,7 @@ pub(super) fn server(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     let text = given.as_deref().unwrap_or("127.0.0.1:8500");
     let environment = lookup.io.environment();
     let is_tls = environment.value("CONSUL_HTTP_SSL");
-    let is_tls =
-        is_tls.is_some_and(|word| matches!(&*word, "1" | "t" | "T" | "true" | "TRUE" | "True"));
+    let is_tls = is_tls.is_some_and(|word| go_bool(&word) == Some(true));
     let default = if is_tls { "https" } else { "http" };
     let scheme = lookup.query.value("scheme").unwrap_or(default);
     check_server(text).map_err(|why| {
@@ -158,14 +158,6 @@ pub(super) async fn token(lookup: Lookup<'_>) -> Result<Option<Secret>, ResolveE
     }
 }
 
-/// The parts of a comma-separated value.
-pub(super) fn list<'q>(query: &'q Query, key: &str) -> impl Iterator<Item = &'q str> + use<'q> {
-    let list = query.value(key).unwrap_or_default();
-    list.split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty())
-}
-
 fn with_scheme(text: &str, scheme: &str) -> String {
     if text.contains("://") {
         return text.to_owned();
@@ -177,12 +169,8 @@ fn check_server(text: &str) -> Result<(), String> {
     if text.starts_with("unix:") {
         return Err("is a TCP address; a Unix socket is not asked".to_owned());
     }
-    match check_url(&with_scheme(text, "http")) {
-        Ok(()) => Ok(()),
-        Err(_no_url) => {
-            Err("is `host:port`, or a URL with no more than an optional path".to_owned())
-        }
-    }
+    check_url(&with_scheme(text, "http"))
+        .map_err(|_no_url| "is `host:port`, or a URL with no more than an optional path".to_owned())
 }
 
 fn check_pairs(list: &str) -> Result<(), String> {

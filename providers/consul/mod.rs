@@ -27,7 +27,6 @@ const ABOUT: About = About {
     link: "https://developer.hashicorp.com/consul/api-docs/health",
 };
 
-/// The provider `consul`.
 #[derive(Debug)]
 pub(crate) struct Consul;
 
@@ -71,7 +70,7 @@ impl Provider for Consul {
 
 /// Reads each requested service. A service that cannot be read marks the result as incomplete.
 async fn services(rest: &Rest<'_>, is_health: bool, seen: &mut Seen) -> Result<(), ResolveError> {
-    let names: Vec<&str> = keys::list(rest.lookup().query, "service").collect();
+    let names: Vec<&str> = rest.lookup().query.items("service").collect();
     let deadline = rest.lookup().limits.deadline;
     let share = deadline / u32::try_from(names.len()).unwrap_or(u32::MAX).max(1);
     for name in names {
@@ -96,7 +95,7 @@ async fn service(
     };
     let path = format!("v1/{folder}/service/{}", escape(name));
     let mut call = common(rest.get(operation, &path));
-    for tag in keys::list(rest.lookup().query, "tags") {
+    for tag in rest.lookup().query.items("tags") {
         call = call.query("tag", tag);
     }
     if is_health && rest.lookup().query.value("passing_only") == Some("true") {
@@ -105,20 +104,12 @@ async fn service(
     let reply = call.send().await?;
     if is_health {
         let list: Vec<reply::Healthy> = call.parse(&reply)?;
-        add(
-            rest,
-            operation,
-            list.into_iter().map(reply::Healthy::instance),
-            seen,
-        )?;
+        let instances = list.into_iter().map(reply::Healthy::instance);
+        add(rest, operation, instances, seen)?;
     } else {
         let list: Vec<reply::Listed> = call.parse(&reply)?;
-        add(
-            rest,
-            operation,
-            list.into_iter().map(reply::Listed::instance),
-            seen,
-        )?;
+        let instances = list.into_iter().map(reply::Listed::instance);
+        add(rest, operation, instances, seen)?;
     }
     record_gaps(rest, operation, &format!("service {name}"), &reply, seen);
     Ok(())
@@ -128,12 +119,8 @@ async fn nodes(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let call = common(rest.get(reply::NODES, "v1/catalog/nodes"));
     let reply = call.send().await?;
     let list: Vec<reply::Node> = call.parse(&reply)?;
-    add(
-        rest,
-        reply::NODES,
-        list.into_iter().map(|node| node.instance(reply::NODES)),
-        seen,
-    )?;
+    let instances = list.into_iter().map(|node| node.instance(reply::NODES));
+    add(rest, reply::NODES, instances, seen)?;
     record_gaps(rest, reply::NODES, "nodes", &reply, seen);
     Ok(())
 }
@@ -144,12 +131,8 @@ async fn peers(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         call = call.query("dc", datacenter);
     }
     let list: Vec<String> = call.json().await?;
-    add(
-        rest,
-        reply::PEERS,
-        list.iter().map(|peer| reply::peer(peer)),
-        seen,
-    )
+    let instances = list.iter().map(|peer| reply::peer(peer));
+    add(rest, reply::PEERS, instances, seen)
 }
 
 /// Adds the parameters that every list accepts.
@@ -165,7 +148,7 @@ fn common(mut call: Call<'_>) -> Call<'_> {
             call = call.query(name, &value);
         }
     }
-    for pair in keys::list(lookup.query, "node_meta") {
+    for pair in lookup.query.items("node_meta") {
         call = call.query("node-meta", pair);
     }
     match lookup.query.value("allow_stale") {

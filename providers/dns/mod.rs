@@ -32,7 +32,6 @@ const KEYS: &[Key] = &[
     names::TYPE,
 ];
 
-/// The provider `dns`.
 #[derive(Debug)]
 pub(crate) struct DnsNames;
 

@@ -36,7 +36,7 @@ const KEYS: &[Key] = &[
         "command",
         "absolute path of the program and its arguments, with quotes as in a shell; no shell runs",
     )
-    .checked(check_command),
+    .checked(|text| argv::split(text).map(drop)),
     Key::optional(
         "environment",
         "variables to pass on, separated by commas, besides `PATH`, `HOME` and `LANG`",
@@ -63,7 +63,6 @@ const VARIABLES: &[&str] = &["PATH", "HOME", "LANG"];
 /// The default `PATH` for the program.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// The provider `exec`.
 #[derive(Debug)]
 pub(crate) struct Program;
 
@@ -169,10 +168,6 @@ fn code(query: &Query) -> Option<i32> {
 fn timeout(query: &Query) -> Option<Duration> {
     let seconds = query.value("timeout")?.parse().ok()?;
     Some(Duration::from_secs(seconds))
-}
-
-fn check_command(text: &str) -> Result<(), String> {
-    argv::split(text).map(drop)
 }
 
 fn check_code(text: &str) -> Result<(), String> {

@@ -49,11 +49,10 @@ fn address(word: &str, call: &'static str) -> Result<Instance, String> {
             "has `{word}`, which others cannot reach: its zone is this machine's"
         ));
     }
-    match place::parse(word) {
-        Ok((Host::Name(_), None)) => Err(format!(
+    match place::parse(word)? {
+        (Host::Name(_), None) => Err(format!(
             "has `{word}`, which is neither an address nor a name with a port"
         )),
-        Ok(_place) => list::instance(word, call),
-        Err(why) => Err(why),
+        _ => list::instance(word, call),
     }
 }

@@ -52,7 +52,6 @@ const KEYS: &[Key] = &[
 /// The operation name shown in errors and diagnostic output.
 const CALL: &str = "read the file";
 
-/// The provider `file`.
 #[derive(Debug)]
 pub(crate) struct FileList;
 
@@ -70,7 +69,8 @@ impl Provider for FileList {
     }
 
     fn folders(&self, query: &Query) -> Vec<PathBuf> {
-        let mut folders: Vec<PathBuf> = paths(query).map(|path| folder(path).to_owned()).collect();
+        let paths = query.items("path");
+        let mut folders: Vec<PathBuf> = paths.map(|path| folder(path).to_owned()).collect();
         folders.sort_unstable();
         folders.dedup();
         folders
@@ -86,7 +86,7 @@ impl Provider for FileList {
         seen: &'a mut Seen,
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
-            for pattern in paths(lookup.query) {
+            for pattern in lookup.query.items("path") {
                 read_files(lookup, pattern, seen).await;
             }
             Ok(())
@@ -113,11 +113,8 @@ async fn read_file(lookup: Lookup<'_>, path: &Path, seen: &mut Seen) -> Result<(
     let found = format::instances(format, &text, CALL).map_err(wrong)?;
     let labels = labels(lookup.query);
     for instance in found {
-        seen.add(with_file_tags(
-            filter_by_labels(instance, &labels),
-            path,
-            &file,
-        ));
+        let instance = filter_by_labels(instance, &labels);
+        seen.add(with_file_tags(instance, path, &file));
     }
     Ok(())
 }
@@ -185,13 +182,6 @@ fn failed(kind: Kind, path: &Path) -> ResolveError {
     error.with("file", &path.display().to_string())
 }
 
-fn paths(query: &Query) -> impl Iterator<Item = &str> {
-    let list = query.value("path").unwrap_or_default();
-    list.split(',')
-        .map(str::trim)
-        .filter(|path| !path.is_empty())
-}
-
 fn file_name(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(_folder, name)| name)
 }
@@ -205,8 +195,7 @@ fn folder(path: &str) -> &Path {
 }
 
 fn labels(query: &Query) -> BTreeMap<&str, &str> {
-    let list = query.value("labels").unwrap_or_default();
-    list.split(',').filter_map(label).collect()
+    query.items("labels").filter_map(label).collect()
 }
 
 fn label(pair: &str) -> Option<(&str, &str)> {

@@ -33,7 +33,6 @@ const KEYS: &[Key] =
 /// The operation name shown in errors and diagnostic output.
 const OPERATION: &str = "get the list";
 
-/// The provider `http`.
 #[derive(Debug)]
 pub(crate) struct HttpList;
 

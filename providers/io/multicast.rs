@@ -52,9 +52,7 @@ pub struct SystemMulticast {
 
 impl Default for SystemMulticast {
     fn default() -> Self {
-        Self {
-            groups: GROUPS.to_vec(),
-        }
+        Self::to(GROUPS.to_vec())
     }
 }
 

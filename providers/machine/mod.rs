@@ -52,12 +52,8 @@ pub(crate) async fn region(
             .searched(&format!("{key} {own} (from the instance)"));
         own
     } else {
-        let missing = || {
-            region_error(
-                rest,
-                &format!("give `{key}`: this machine is not in {}", cloud.title()),
-            )
-        };
+        let cause = format!("give `{key}`: this machine is not in {}", cloud.title());
+        let missing = || region_error(rest, &cause);
         let named = lookup.value(key).ok_or_else(missing)?;
         searched(lookup, key, &named);
         named

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use hickory_proto::rr::Name;
 
+use crate::keys::{BOOLEANS, go_bool};
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Cost, Key, Keys, Kind, Lookup, Provider, Query,
     QueryError, ResolveError, Seen, time,
@@ -30,15 +31,11 @@ const ABOUT: About = About {
     link: "",
 };
 
-/// The values that go-discover accepts as booleans.
-const BOOLEANS: &[&str] = &[
-    "true", "false", "1", "0", "t", "f", "T", "F", "TRUE", "FALSE", "True", "False",
-];
-
 const KEYS: &[Key] = &[
     Key::optional("domain", "domain; default: `local`").checked(check_name),
     Key::filled("service", "name of the service, such as `_consul._tcp`").checked(check_name),
-    Key::optional("timeout", "the longest wait for answers; default: `5s`").checked(check_time),
+    Key::optional("timeout", "the longest wait for answers; default: `5s`")
+        .checked(|text| time::duration(text).map(drop)),
     Key::optional("v4", "`false` leaves IPv4 addresses out").choices(BOOLEANS),
     Key::optional("v6", "`false` leaves IPv6 addresses out").choices(BOOLEANS),
 ];
@@ -55,7 +52,6 @@ const QUIET_ROUNDS: u32 = 2;
 /// The default timeout, as in go-discover.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The provider `mdns`.
 #[derive(Debug)]
 pub(crate) struct Mdns;
 
@@ -140,8 +136,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 fn is_off(query: &Query, key: &str) -> bool {
-    let value = query.value(key).unwrap_or("true");
-    matches!(value, "false" | "0" | "f" | "F" | "FALSE" | "False")
+    query.value(key).and_then(go_bool) == Some(false)
 }
 
 fn check_name(text: &str) -> Result<(), String> {
@@ -149,8 +144,4 @@ fn check_name(text: &str) -> Result<(), String> {
         Ok(_name) => Ok(()),
         Err(_no_name) => Err(format!("is a name such as `_consul._tcp`, not `{text}`")),
     }
-}
-
-fn check_time(text: &str) -> Result<(), String> {
-    time::duration(text).map(drop)
 }

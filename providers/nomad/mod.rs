@@ -57,7 +57,6 @@ struct Registration {
     port: u16,
 }
 
-/// The provider `nomad`.
 #[derive(Debug)]
 pub(crate) struct Nomad;
 

@@ -83,7 +83,8 @@ impl TransientFailure {
     }
 }
 
-fn doubled(first: Duration, attempt: u32) -> Duration {
+/// Exponential backoff: `first` for attempt 1, and twice as long for each further attempt.
+pub(crate) fn doubled(first: Duration, attempt: u32) -> Duration {
     first.saturating_mul(1 << attempt.saturating_sub(1).min(16))
 }
 

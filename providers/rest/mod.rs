@@ -24,6 +24,7 @@ mod pages;
 mod tests;
 mod verdict;
 
+pub(crate) use attempt::doubled;
 pub use call::Call;
 pub use pages::Pages;
 #[cfg(any(feature = "aws", feature = "azure"))]
@@ -107,27 +108,22 @@ impl<'a> Rest<'a> {
     /// Bypasses any proxy. Use this for metadata services, which only the machine itself can reach.
     #[must_use]
     pub fn direct(mut self) -> Self {
-        let mut route = Route::clone(&self.route);
+        let route = Arc::make_mut(&mut self.route);
         (route.https_proxy, route.http_proxy) = (None, None);
-        self.route = Arc::new(route);
         self
     }
 
     /// Trusts only these root certificates (PEM). For vendors whose API has its own CA.
     #[must_use]
     pub fn trusting(mut self, roots_pem: Vec<u8>) -> Self {
-        let mut route = Route::clone(&self.route);
-        route.roots_pem = Some(roots_pem);
-        self.route = Arc::new(route);
+        Arc::make_mut(&mut self.route).roots_pem = Some(roots_pem);
         self
     }
 
     /// Sends this client certificate.
     #[must_use]
     pub fn showing(mut self, identity: Identity) -> Self {
-        let mut route = Route::clone(&self.route);
-        route.identity = Some(identity);
-        self.route = Arc::new(route);
+        Arc::make_mut(&mut self.route).identity = Some(identity);
         self
     }
 
@@ -232,12 +228,8 @@ impl<'a> Rest<'a> {
         let url = self
             .base
             .join(&format!("./{}", path.trim_start_matches('/')));
-        Call::new(
-            self,
-            method,
-            operation,
-            url.unwrap_or_else(|_no_path| self.base.clone()),
-        )
+        let url = url.unwrap_or_else(|_no_path| self.base.clone());
+        Call::new(self, method, operation, url)
     }
 
     /// The base URL, without credentials.
@@ -252,7 +244,7 @@ impl<'a> Rest<'a> {
 
     /// Creates an error attributed to the query's provider.
     pub const fn error(&self, kind: Kind, operation: &'static str) -> ResolveError {
-        ResolveError::new(kind, self.lookup.query.provider(), operation)
+        self.lookup.error(kind, operation)
     }
 
     /// The error to return when even an unfiltered machine list is empty. Some APIs silently omit

@@ -88,9 +88,8 @@ impl Call<'_> {
 
 /// Whether two URLs have the same scheme, host and port, and `a` contains no credentials.
 pub(super) fn is_same_server(a: &Url, b: &Url) -> bool {
-    let place = |url: &Url| {
-        let host = url.host_str().map(str::to_owned);
-        (url.scheme().to_owned(), host, url.port_or_known_default())
-    };
-    place(a) == place(b) && a.username().is_empty() && a.password().is_none()
+    a.scheme() == b.scheme()
+        && a.origin() == b.origin()
+        && a.username().is_empty()
+        && a.password().is_none()
 }

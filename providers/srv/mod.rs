@@ -50,7 +50,6 @@ const KEYS: &[Key] = &[
     names::TYPE,
 ];
 
-/// The provider `srv`.
 #[derive(Debug)]
 pub(crate) struct Services;
 
@@ -194,7 +193,7 @@ fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
         Ok((Host::Ip(ip), None)) => Ok(Host::Ip(ip)),
         Ok((Host::Name(name), None)) => Ok(Host::Name(format!("{name}."))),
         _ => {
-            let error = ResolveError::new(Kind::Answer, lookup.query.provider(), CALL);
+            let error = lookup.error(Kind::Answer, CALL);
             let error = error.with("target", host);
             Err(error.with("reply", "the target is no host name"))
         }

@@ -8,8 +8,8 @@
 mod tests;
 
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, Cost, Instance, Key, Keys, Lookup, Provider, Query,
-    QueryError, ResolveError, Seen, place,
+    ADDRESS_KEYS, About, BoxFuture, Cost, Instance, Key, Keys, Lookup, Provider, Query, QueryError,
+    ResolveError, Seen, list,
 };
 
 const NAME: &str = "static";
@@ -26,7 +26,6 @@ const KEYS: &[Key] = &[Key::required(
     "addresses or names, each with an optional port, separated by commas",
 )];
 
-/// The provider `static`.
 #[derive(Debug)]
 pub(crate) struct Static;
 
@@ -65,21 +64,10 @@ impl Provider for Static {
 
 fn instances(query: &Query) -> Result<Vec<Instance>, QueryError> {
     let wrong = |why| query.refusal("addrs", why);
-    let list = query.value("addrs").unwrap_or_default();
-    let words = list
-        .split(',')
-        .map(str::trim)
-        .filter(|word| !word.is_empty());
-    let found: Result<Vec<Instance>, String> = words.map(instance).collect();
+    let instance = |item| list::instance(item, "addrs");
+    let found: Result<Vec<_>, _> = query.items("addrs").map(instance).collect();
     match found {
         Ok(found) if found.is_empty() => Err(wrong("has no address in it".to_owned())),
         other => other.map_err(wrong),
     }
-}
-
-fn instance(word: &str) -> Result<Instance, String> {
-    let (host, port) = place::parse(word)?;
-    let mut instance = Instance::from_call("addrs").with_address(Address::from_host(host));
-    instance.port = port;
-    Ok(instance)
 }

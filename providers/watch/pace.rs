@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use crate::rest::doubled;
 use crate::{Answer, ResolveError, Retry};
 
 /// Minimum interval between lookups, whatever the answer's TTL is. Name servers rarely use a
@@ -64,10 +65,6 @@ pub(super) fn delay(
         }
     };
     next.map(|delay| delay.max(min))
-}
-
-fn doubled(first: Duration, failures: u32) -> Duration {
-    first.saturating_mul(1 << failures.saturating_sub(1).min(16))
 }
 
 fn jitter(asked: Duration, failures: u32) -> Duration {

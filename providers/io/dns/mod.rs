@@ -243,11 +243,7 @@ impl FakeDns {
 
     /// The addresses of a name, as records.
     fn records_of_name(&self, question: &Question) -> Option<Vec<Record>> {
-        let is_wanted = |ip: &&IpAddr| match question.kind {
-            RecordKind::A => ip.is_ipv4(),
-            RecordKind::Aaaa => ip.is_ipv6(),
-            RecordKind::Srv | RecordKind::Txt => false,
-        };
+        let is_wanted = |ip: &&IpAddr| RecordKind::of(**ip) == question.kind;
         let record = |ip: &IpAddr| Record {
             ttl: FAKE_TTL,
             data: RecordData::Address(*ip),
