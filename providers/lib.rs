@@ -69,10 +69,10 @@ mod machine;
 mod names;
 mod options;
 mod place;
-mod point;
 mod policy;
 mod provider;
 mod query;
+mod redaction;
 mod registry;
 mod resolve;
 mod rest;
@@ -200,9 +200,9 @@ impl Query {
 
     pub(crate) fn parse_among(text: &str, providers: &[&dyn Provider]) -> Result<Self, QueryError> {
         let tables = tables(providers);
-        let pairs = point::read(text, &tables).map_err(QueryError::Grammar)?;
+        let pairs = redaction::read(text, &tables).map_err(QueryError::Grammar)?;
         Self::checked(pairs, &tables, providers)
-            .map_err(|error| point::masked_error(text, error, &tables))
+            .map_err(|error| redaction::masked_error(text, error, &tables))
     }
 
     fn checked(
@@ -227,19 +227,19 @@ impl Query {
 /// # Errors
 /// [`GrammarError`] at the first violation of the grammar. It shows no part of a secret.
 pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
-    point::read(text, &tables(PROVIDERS))
+    redaction::read(text, &tables(PROVIDERS))
 }
 
 /// Whether the value of `key` must be redacted, as declared by `provider`. For a key that it does
 /// not declare, this is inferred from other providers' declarations and from the key's name.
 pub fn is_secret(provider: &str, key: &str) -> bool {
-    point::is_secret(provider, key, &tables(PROVIDERS))
+    redaction::is_secret(provider, key, &tables(PROVIDERS))
 }
 
 /// Renders a config string with secrets redacted and a `^` under the error's position. Returns
 /// `None` if there is nothing to point at, as with a missing key.
 pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
-    point::picture(text, error, &tables(PROVIDERS))
+    redaction::picture(text, error, &tables(PROVIDERS))
 }
 
 /// The directories to watch for changes to a query's result; empty if the result does not come from
@@ -269,13 +269,13 @@ pub fn redact(text: &str) -> String {
 
 /// Like [`redact`], with another mask.
 pub fn redact_as(text: &str, mask: &str) -> String {
-    point::redacted(text, mask, &tables(PROVIDERS))
+    redaction::redacted(text, mask, &tables(PROVIDERS))
 }
 
 /// Returns one value of a config string for display, redacted if it is secret. For an unknown
 /// provider, the value is redacted only if the key's name suggests a secret.
 pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
-    point::value(provider, key, value, &tables(PROVIDERS))
+    redaction::value(provider, key, value, &tables(PROVIDERS))
 }
 
 /// Resolves a query within the default [`Limits`].

@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::grammar::{self, GrammarError, Pairs, Shown};
 use crate::keys::{Key, Keys, Need, nearest};
-use crate::point;
+use crate::redaction;
 
 /// Maximum length of the message about an invalid value, which may quote the value. The longest
 /// message in this crate, a list of instance states, has 200 characters.
@@ -259,7 +259,7 @@ fn check_keys(
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = |(key, value): (&String, &String)| {
-            let value = point::own_value(self.keys, key, value);
+            let value = redaction::own_value(self.keys, key, value);
             (key.clone(), value)
         };
         let rest: Vec<(String, String)> = self.values.iter().map(shown).collect();

@@ -3,7 +3,7 @@
 use crate::grammar::MASK;
 use crate::provider::{Limits, Lookup, Pace, Provider};
 use crate::{
-    Answer, Io, Kind, PROVIDERS, Query, QueryError, ResolveError, find, point, resolve, tables,
+    Answer, Io, Kind, PROVIDERS, Query, QueryError, ResolveError, find, redaction, resolve, tables,
 };
 
 /// A set of providers with unique names. The functions in the crate's root use the providers of the
@@ -66,7 +66,7 @@ impl Registry {
 
     /// Like [`crate::redact`].
     pub fn redact(&self, text: &str) -> String {
-        point::redacted(text, MASK, &tables(&self.providers))
+        redaction::redacted(text, MASK, &tables(&self.providers))
     }
 
     /// Like [`crate::resolve_within`].

@@ -3,12 +3,12 @@
 //! This module does no I/O. The parser provides the position of a mistake, and the providers' key
 //! tables determine what is secret. This module combines them.
 
-mod hide;
-mod parts;
+mod rules;
+mod scan;
 #[cfg(test)]
 mod tests;
 
-use hide::{Tables, is_name};
+use rules::{Tables, is_name};
 
 use crate::grammar::{self, GrammarError, MASK, Pair, Pairs, Picture, Reading, visible};
 use crate::{Keys, QueryError};
@@ -56,7 +56,7 @@ pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
 pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     let Reading { pairs, .. } = grammar::read(text);
     let masks = of_string(&pairs, all).masks(text, &pairs);
-    let shown = parts::replaced(text, &masks, mask);
+    let shown = scan::replaced(text, &masks, mask);
     shown.chars().map(visible).collect()
 }
 
@@ -64,8 +64,8 @@ pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
 /// kept if it is a known key, or if the redacted form of `text` shows it anyway.
 fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
     let tables = of_string(pairs, all);
-    let shown = parts::replaced(text, &tables.masks(text, pairs), MASK);
-    let is_shown = parts::words(&shown).any(|word| word.is_key && word.text == name);
+    let shown = scan::replaced(text, &tables.masks(text, pairs), MASK);
+    let is_shown = scan::words(&shown).any(|word| word.is_key && word.text == name);
     if !(name.is_empty() || is_shown || tables.is_known(name)) {
         MASK.clone_into(name);
     }

@@ -10,7 +10,7 @@
 use std::ops::Range;
 
 use super::Table;
-use super::parts::{Urls, after_secret_name, merged, replaced, words};
+use super::scan::{Urls, after_secret_name, merged, replaced, words};
 use crate::grammar::{MASK, Pair};
 use crate::keys::distance;
 use crate::{Key, Keys};
