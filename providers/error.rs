@@ -1,7 +1,7 @@
 //! Why a lookup failed, and whether to try again.
 //!
-//! This module does no I/O. All providers share one struct: the caller reads only
-//! [`ResolveError::retry`], and people read the rest. No part of it may contain a secret.
+//! This module does no I/O. All providers share one error type. Callers act on
+//! [`ResolveError::retry`]; the other details are for operators. None of them may contain a secret.
 
 use std::error::Error;
 use std::fmt;

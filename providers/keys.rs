@@ -9,8 +9,8 @@ pub(crate) use strsim::levenshtein as distance;
 /// All keys that a provider accepts, in several lists: its own, and shared ones like `HTTP_KEYS`.
 pub type Keys = &'static [&'static [Key]];
 
-/// Checks a value that is not empty. The error is a phrase that follows the name of the key, such
-/// as `is no port`.
+/// Validates a non-empty value. The error is printed after the name of the key, so it is a phrase
+/// such as `must be a port number`.
 pub type Check = fn(&str) -> Result<(), String>;
 
 /// One key of a provider.
@@ -143,10 +143,10 @@ const SUGGESTIONS_MAX: usize = 3;
 /// The valid names that are most similar to a misspelt one, best first. If none is similar, all
 /// valid names in the given order.
 pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> {
-    // A third of the letters may differ, or two in short names, but never all: `tag_nmae` matches
-    // `tag_name`, but `os` does not match `dns`.
+    // Allow typos in a third of the letters, and at least two: `tag_nmae` matches `tag_name`. At
+    // least one letter must be right, so that `os` does not match `dns`.
     let letters = wrong.chars().count();
-    let reach = (letters / 3).max(2).min(letters.saturating_sub(1));
+    let distance_max = (letters / 3).max(2).min(letters.saturating_sub(1));
     // Also suggest a valid name that the wrong one merely extends, such as `addr` for `addr_type`.
     let is_longer = |name: &str| {
         let rest = wrong.strip_prefix(name);
@@ -154,7 +154,7 @@ pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> 
     };
     let from = |name: &str| {
         if is_longer(name) {
-            reach
+            distance_max
         } else {
             distance(wrong, name)
         }
@@ -162,7 +162,7 @@ pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> 
     let mut near: Vec<(usize, &'static str)> = valid
         .iter()
         .map(|name| (from(name), *name))
-        .filter(|(distance, _)| *distance <= reach)
+        .filter(|(distance, _)| *distance <= distance_max)
         .collect();
     near.sort_unstable();
     if near.is_empty() {

@@ -12,19 +12,19 @@ use crate::{Answer, Contact, Gap, Host, Io, Kind, ResolveError, place};
 
 /// How many names are looked up at the same time. The limit protects the name servers of small
 /// networks.
-pub(crate) const TOGETHER: usize = 16;
+pub(crate) const CONCURRENT_LOOKUPS: usize = 16;
 
 /// IPv4 and IPv6.
 const BOTH: [RecordKind; 2] = [RecordKind::A, RecordKind::Aaaa];
 
-/// The key that names the name server.
+/// The option `resolver=`: the name server to query instead of the system's.
 pub(crate) const RESOLVER: Key = Key::optional(
     "resolver",
     "name server to ask, `ip` or `ip:port`; default: the system's",
 )
 .checked(check_resolver);
 
-/// The key for the address families.
+/// The option `type=`: whether to look up IPv4 addresses, IPv6 addresses or both.
 pub(crate) const TYPE: Key =
     Key::optional("type", "`A`, `AAAA` or `A+AAAA` (default)").choices(&["A", "AAAA", "A+AAAA"]);
 
@@ -100,12 +100,11 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
     Ok(answer)
 }
 
-/// The error for a host name.
 fn unresolved(host: &str, kind: Kind) -> ResolveError {
     ResolveError::new(kind, "dns", "look up").with("host", host)
 }
 
-/// The shortest remaining lifetime of the records.
+/// The smallest TTL of the records.
 pub(crate) fn shortest(records: &[Record]) -> Option<Duration> {
     records.iter().map(|record| record.ttl).min()
 }
@@ -164,7 +163,6 @@ fn check_count(text: &str) -> Result<(), String> {
 }
 
 fn server(text: &str) -> Option<SocketAddr> {
-    /// The port of DNS.
     const PORT: u16 = 53;
     let alone = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, PORT));
     text.parse().or(alone).ok()

@@ -84,9 +84,9 @@ fn check_proxy(text: &str) -> Result<(), String> {
 }
 
 /// The base URL of the API: the key `endpoint`, or the vendor's default.
-pub(crate) fn endpoint(lookup: Lookup<'_>, vendors: &str) -> Result<Url, ResolveError> {
+pub(crate) fn endpoint(lookup: Lookup<'_>, default: &str) -> Result<Url, ResolveError> {
     let text = lookup.value("endpoint");
-    let text = text.as_deref().unwrap_or(vendors);
+    let text = text.as_deref().unwrap_or(default);
     parse_base(lookup, text)
 }
 

@@ -26,7 +26,7 @@ pub const ADDRESS_KEYS: &[Key] = &[
         .checked(|text| port(text).map(drop)),
 ];
 
-/// The addresses that a query wants.
+/// A query's rules for choosing among the addresses of an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressPolicy {
     /// The address kinds, such as private IPv4, most preferred first. If empty, every address is
@@ -34,7 +34,7 @@ pub struct AddressPolicy {
     order: Vec<AddressKind>,
     /// The option that set `order`, such as `addr`, for messages; `None` for the provider's
     /// default.
-    asked_by: Option<&'static str>,
+    order_key: Option<&'static str>,
     network: Option<Network>,
     port: Option<u16>,
 }
@@ -58,7 +58,7 @@ impl AddressPolicy {
         let wrong = |key, why: String| query.refusal(key, why);
         let mut kind = ["addr_type", "address_type"].into_iter();
         let kind = kind.find_map(|key| Some((key, query.value(key)?)));
-        let (order, asked_by) = match (query.value("addr"), kind) {
+        let (order, order_key) = match (query.value("addr"), kind) {
             (Some(list), _) => (kinds(list).map_err(|why| wrong("addr", why))?, Some("addr")),
             (None, Some((key, one))) => {
                 let order = kinds(one).unwrap_or_else(|_own_word| default.to_vec());
@@ -68,7 +68,7 @@ impl AddressPolicy {
         };
         Ok(Self {
             order,
-            asked_by,
+            order_key,
             network: network(read("network")).map_err(|why| wrong("network", why))?,
             port: port(read("port")).map_err(|why| wrong("port", why))?,
         })
@@ -98,7 +98,7 @@ impl AddressPolicy {
             lists.find(|list| !list.is_empty()).unwrap_or_default()
         };
         if chosen.is_empty() {
-            return self.without(instance);
+            return self.without_address(instance);
         }
         let contact = |address: &&Address| self.contact(instance, address);
         Fate::Kept(chosen.iter().map(contact).collect())
@@ -117,7 +117,7 @@ impl AddressPolicy {
 
     /// The result for an instance without a suitable address. The instance is left out; if the
     /// vendor reported an invalid address, the answer also counts as incomplete.
-    fn without(&self, instance: &Instance) -> Fate {
+    fn without_address(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         if let Some(host) = hosts.find(|host| is_unusable(host)) {
             return Fate::Unreachable(format!("says {host}, which is no host's address"));
@@ -127,7 +127,7 @@ impl AddressPolicy {
         }
         let names: Vec<&str> = self.order.iter().map(|kind| kind.as_str()).collect();
         let why = format!("has no {} address", names.join(" or "));
-        Fate::Dropped(match self.asked_by {
+        Fate::Dropped(match self.order_key {
             Some(key) => format!("{why}, which `{key}` asks for"),
             None => why,
         })

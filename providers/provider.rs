@@ -1,10 +1,10 @@
 //! The interface of a provider.
 //!
-//! A provider does all input and output through [`Lookup`]. It does not log, start tasks or read a
-//! clock. It reads every requested page, zone and region, and adds an instance for each machine
-//! that it saw, including those that it leaves out, and a gap for each part that it could not read.
-//! It returns the first error that ends the lookup. The caller then decides whether the results up
-//! to that point are an answer, and chooses the addresses.
+//! A provider does all I/O through [`Lookup`]. It does not log, start tasks or read a clock. It
+//! reports every machine that it finds, including those that it excludes. If it cannot read one
+//! page, zone or region, it records that as a gap in the result. If it cannot continue at all, it
+//! returns the error. The caller then decides whether the partial results are usable, and chooses
+//! the addresses.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -96,8 +96,8 @@ pub struct Pace {
     /// three agents with this interval stay within the quota. If there are more agents, each waits
     /// longer.
     pub interval: Duration,
-    /// Delay after the API refused the credentials, for vendors that lock out callers who try
-    /// again; at most half an hour. Zero: the usual delay.
+    /// The retry delay after the API rejected the credentials, for vendors that lock out callers
+    /// after repeated failures. It is capped at half an hour. Zero selects the usual backoff.
     pub refused: Duration,
 }
 
@@ -115,7 +115,7 @@ pub struct About {
     pub link: &'static str,
 }
 
-/// One lookup.
+/// The inputs of a lookup: the query, access to I/O, and the limits.
 #[derive(Debug, Clone, Copy)]
 pub struct Lookup<'a> {
     /// The query.

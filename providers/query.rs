@@ -1,7 +1,7 @@
 //! A parsed `provider=... key=value` string whose keys were checked against the provider's table.
 //!
-//! Pure: parsing makes no call. Unknown keys are errors. go-discover ignores them, so a misspelt
-//! `tag_key` lists every machine of an account there.
+//! This module does no I/O. Unknown keys are errors. go-discover ignores them, with the result that
+//! a misspelt `tag_key` selects every machine of the account.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Runs one lookup with its time limit, and decides what counts as an answer.
 //!
-//! The order of addresses, the removal of duplicates, and whether an error leaves a partial answer
-//! are decided only here. An error never becomes an empty list.
+//! This module sorts and deduplicates the addresses for all providers, and decides whether a lookup
+//! that failed midway returns a partial answer. An error never becomes an empty list.
 
 use tokio::time::timeout;
 

@@ -1,8 +1,8 @@
 //! Explains why a lookup returned no addresses: which regions or projects it searched, and why it
 //! excluded the instances that it found there.
 //!
-//! This module does no I/O. An empty answer may be right or the result of a typing error, and only
-//! a person can tell.
+//! This module does no I/O. An empty answer may be correct, or caused by a typo in the query. The
+//! explanation helps the operator to tell which.
 
 use std::collections::BTreeMap;
 

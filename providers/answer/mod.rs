@@ -1,9 +1,9 @@
 //! The result of a lookup: the addresses found ("contacts"), and the pages, zones or other parts
 //! that could not be read ("gaps").
 //!
-//! This module does no I/O. An answer is complete, or partial with its gaps. If nothing could be
-//! read, there is an error and no answer. An agent may join the addresses of a partial answer, but
-//! must know of the gaps before it creates a cluster.
+//! This module does no I/O. An answer with gaps is partial. If nothing could be read, the lookup
+//! fails instead. An agent may join the addresses of a partial answer, but must consider the gaps
+//! before it bootstraps a cluster: they may hide servers of an existing one.
 
 mod empty;
 mod instance;
@@ -80,7 +80,7 @@ impl fmt::Display for Contact {
     }
 }
 
-/// A part that could not be read.
+/// A page, zone or other part that a lookup could not read. It makes the answer incomplete.
 #[derive(Debug, Clone)]
 pub struct Gap {
     /// What the lookup could not read, such as `page 3` or `instance i-0a1b`.
@@ -89,7 +89,7 @@ pub struct Gap {
     pub error: ResolveError,
 }
 
-/// What happened to an instance.
+/// Whether a lookup used an instance's addresses, or why it did not.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate {
     /// These addresses are in the answer.

@@ -1,7 +1,7 @@
 //! Converts `provider=auto` to an ordinary query of the cloud's provider, and runs it.
 
 use super::NAME;
-use super::own::Own;
+use super::own::ThisMachine;
 use super::plan::{self, Pairs};
 use crate::machine::Cloud;
 use crate::provider::Lookup;
@@ -16,7 +16,7 @@ use crate::{
 pub(super) fn query(
     lookup: Lookup<'_>,
     cloud: Cloud,
-    own: &Own,
+    own: &ThisMachine,
     pairs: Pairs,
 ) -> Result<Query, ResolveError> {
     let has_name = |(key, _): &(&str, String)| *key == "provider";
@@ -77,7 +77,7 @@ fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
 pub(super) async fn own_tag(
     lookup: Lookup<'_>,
     cloud: Cloud,
-    own: &Own,
+    own: &ThisMachine,
     [key, any]: [&'static str; 2],
 ) -> Result<String, ResolveError> {
     let query = query(lookup, cloud, own, plan::with_tag(cloud, [key, any]))?;

@@ -103,12 +103,12 @@ impl Provider for Auto {
 
 /// Returns the cloud named by the query's `cloud` key, or else detects it.
 async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
-    if let Some(told) = lookup.query.value("cloud").and_then(Cloud::from_word) {
+    if let Some(configured) = lookup.query.value("cloud").and_then(Cloud::from_word) {
         lookup.io.step(&format!(
             "takes this machine for one of {}, as it was told",
-            told.title()
+            configured.title()
         ));
-        return Ok(told);
+        return Ok(configured);
     }
     let facts = Facts::read(lookup.io).await;
     if let Some((cloud, sign)) = recognise(&facts) {

@@ -20,7 +20,7 @@ const AWS_GROUP: &str = "aws:autoscaling:groupName";
 
 /// This machine's identity, location and group.
 #[derive(Debug, Default)]
-pub(super) struct Own {
+pub(super) struct ThisMachine {
     /// The machine's id, as the cloud's provider reports it.
     pub(super) id: Option<String>,
     /// The machine's name, used if its id is unknown.
@@ -47,7 +47,7 @@ pub(super) enum Group {
     Tagged(&'static str, &'static str),
 }
 
-impl Own {
+impl ThisMachine {
     /// Whether an instance is this machine.
     pub(super) fn is(&self, instance: &Instance) -> bool {
         let same = |id: &String| {
@@ -83,7 +83,7 @@ pub(super) async fn read(
     lookup: Lookup<'_>,
     cloud: Cloud,
     tag: Option<[&str; 2]>,
-) -> Result<Own, ResolveError> {
+) -> Result<ThisMachine, ResolveError> {
     // UpCloud's metadata lists tags, but its provider matches labels, so skip the comparison.
     let word = tag
         .filter(|_| cloud != Cloud::UpCloud)
@@ -93,9 +93,9 @@ pub(super) async fn read(
     }
     let rest = Rest::open(lookup, "http://169.254.169.254").await?;
     if cloud == Cloud::Ecs {
-        return Ok(Own {
+        return Ok(ThisMachine {
             place: vec![("service", "ecs".to_owned())],
-            ..Own::default()
+            ..ThisMachine::default()
         });
     }
     let metadata = Metadata::open(&rest, cloud).await?;
@@ -103,7 +103,7 @@ pub(super) async fn read(
         Cloud::Aws => aws(&metadata, tag).await,
         Cloud::Azure => azure(&metadata, tag).await,
         Cloud::Google => google(&metadata, tag.is_some()).await,
-        Cloud::Alibaba => Ok(Own {
+        Cloud::Alibaba => Ok(ThisMachine {
             group: Group::Tagged("acs:autoscaling:scalingGroupId", ""),
             ..id_and_region(&metadata, "region").await?
         }),
@@ -114,28 +114,31 @@ pub(super) async fn read(
 }
 
 /// Reads the machine's id and region. `key` is the provider's query key for the region.
-async fn id_and_region(metadata: &Metadata<'_>, key: &'static str) -> Result<Own, ResolveError> {
-    Ok(Own {
+async fn id_and_region(
+    metadata: &Metadata<'_>,
+    key: &'static str,
+) -> Result<ThisMachine, ResolveError> {
+    Ok(ThisMachine {
         id: Some(metadata.id().await?),
         place: vec![(key, metadata.region().await?)],
-        ..Own::default()
+        ..ThisMachine::default()
     })
 }
 
-async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<Own, ResolveError> {
+async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<ThisMachine, ResolveError> {
     let own = id_and_region(metadata, "region").await?;
     // The metadata contain tags only if that was enabled for the instance.
     let tags = "latest/meta-data/tags/instance";
     if let Some([key, value]) = tag {
         let found = metadata.bytes(&format!("{tags}/{}", escape(key))).await?;
         let has_tag = found.is_some_and(|found| found == value.as_bytes());
-        return Ok(Own { has_tag, ..own });
+        return Ok(ThisMachine { has_tag, ..own });
     }
     let group = match metadata.text(&format!("{tags}/{AWS_GROUP}")).await? {
         Some(name) => Group::Of(vec![("tag_key", AWS_GROUP.to_owned()), ("tag_value", name)]),
         None => Group::Tagged(AWS_GROUP, "*"),
     };
-    Ok(Own { group, ..own })
+    Ok(ThisMachine { group, ..own })
 }
 
 #[derive(Debug, Deserialize)]
@@ -154,7 +157,10 @@ struct AzureTag {
     value: String,
 }
 
-async fn azure(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<Own, ResolveError> {
+async fn azure(
+    metadata: &Metadata<'_>,
+    tag: Option<[&str; 2]>,
+) -> Result<ThisMachine, ResolveError> {
     let path = "metadata/instance/compute?api-version=2021-08-01";
     let own: AzureMachine = metadata.json(path).await?;
     let set = own.vm_scale_set_name.filter(|set| !set.is_empty());
@@ -170,16 +176,16 @@ async fn azure(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<Own, R
     let is_wanted = |found: AzureTag| {
         tag.is_some_and(|[key, value]| found.name.eq_ignore_ascii_case(key) && found.value == value)
     };
-    Ok(Own {
+    Ok(ThisMachine {
         has_tag: tags.any(is_wanted),
         id: Some(own.resource_id),
         place: vec![("subscription_id", own.subscription_id)],
         group: Group::Of(group),
-        ..Own::default()
+        ..ThisMachine::default()
     })
 }
 
-async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<Own, ResolveError> {
+async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<ThisMachine, ResolveError> {
     let id = metadata.needed("computeMetadata/v1/instance/id").await?;
     let project = "computeMetadata/v1/project/project-id";
     let project = metadata.needed(project).await?;
@@ -194,11 +200,11 @@ async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<Own, Resolve
         None if is_tagged => Vec::new(),
         None => return Err(no_group_error("managed instance group", &id)),
     };
-    Ok(Own {
+    Ok(ThisMachine {
         id: Some(id),
         place: vec![("project_name", project)],
         group: Group::Of(group),
-        ..Own::default()
+        ..ThisMachine::default()
     })
 }
 
@@ -227,7 +233,7 @@ async fn json(
     metadata: &Metadata<'_>,
     cloud: Cloud,
     word: Option<&str>,
-) -> Result<Own, ResolveError> {
+) -> Result<ThisMachine, ResolveError> {
     let (path, id, place): (_, _, &[(&'static str, &str)]) = match cloud {
         Cloud::Oracle => (
             "opc/v2/instance/",
@@ -255,9 +261,9 @@ async fn json(
         // token belongs to a single project.
         _ => {
             let id = metadata.id().await?;
-            return Ok(Own {
+            return Ok(ThisMachine {
                 id: Some(id),
-                ..Own::default()
+                ..ThisMachine::default()
             });
         }
     };
@@ -279,7 +285,7 @@ async fn json(
     });
     let tags = document.pointer("/tags").and_then(Value::as_array);
     let is_wanted = |tag: &Value| word.is_some() && tag.as_str() == word;
-    Ok(Own {
+    Ok(ThisMachine {
         id: Some(id),
         place: place.collect(),
         group: match cloud {
@@ -287,7 +293,7 @@ async fn json(
             _ => Group::default(),
         },
         has_tag: tags.is_some_and(|tags| tags.iter().any(is_wanted)),
-        ..Own::default()
+        ..ThisMachine::default()
     })
 }
 

@@ -3,22 +3,22 @@
 use std::net::IpAddr;
 
 use super::NAME;
-use super::own::{Group, Own, file};
+use super::own::{Group, ThisMachine, file};
 use crate::{Kind, Lookup, ResolveError};
 
 /// Identifies this pod and decides how to find its peers. A `StatefulSet` pod resolves the DNS name
 /// of its Service, which needs no permission. Any other pod queries the API.
-pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<Own, ResolveError> {
+pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMachine, ResolveError> {
     let hosts = file(lookup, "/etc/hosts").await.unwrap_or_default();
     let variables = lookup.io.environment();
     let host = variables.value("HOSTNAME");
     if !is_tagged && let Some((ip, name)) = host.as_deref().and_then(|host| service(&hosts, host)) {
         // The trailing dot bypasses the DNS search list, which includes the node's domains.
         let pairs = vec![("provider", "dns".to_owned()), ("name", format!("{name}."))];
-        return Ok(Own {
+        return Ok(ThisMachine {
             ip: Some(ip),
             group: Group::Of(pairs),
-            ..Own::default()
+            ..ThisMachine::default()
         });
     }
     // Prefer `POD_NAME`: with `hostNetwork`, the host name is the node's and not the pod's.
@@ -29,10 +29,10 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<Own, Res
     }
     // Include unready pods, because agents become ready only after they have formed a cluster.
     let place = [("namespace", "own"), ("include_not_ready", "true")];
-    Ok(Own {
+    Ok(ThisMachine {
         name,
         place: place.map(|(key, value)| (key, value.to_owned())).into(),
-        ..Own::default()
+        ..ThisMachine::default()
     })
 }
 

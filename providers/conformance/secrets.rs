@@ -1,4 +1,4 @@
-//! Checks that no text contains a secret.
+//! Checks that secrets never appear in printed queries or errors.
 
 use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject, full_text};

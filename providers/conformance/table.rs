@@ -6,7 +6,7 @@ use super::{Fault, Subject};
 use crate::keys::{Key, Need};
 use crate::{Provider, QueryError};
 
-/// Checks name, description and tables.
+/// Checks the format of a provider's name, description and key definitions.
 pub(super) fn tables(provider: &dyn Provider) -> Vec<Fault> {
     let mut faults = Vec::new();
     let mut names = BTreeSet::new();

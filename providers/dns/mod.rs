@@ -61,7 +61,7 @@ impl Provider for DnsNames {
             let list = lookup.query.value("name").unwrap_or_default();
             let asked = list.split(',').map(|name| known(lookup, name.trim()));
             let asked: Vec<_> = asked.collect();
-            let mut known = stream::iter(asked).buffer_unordered(names::TOGETHER);
+            let mut known = stream::iter(asked).buffer_unordered(names::CONCURRENT_LOOKUPS);
             let mut found = 0;
             while let Some((name, known)) = known.next().await {
                 found += known.ips.len();

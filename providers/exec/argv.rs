@@ -1,5 +1,4 @@
-//! Splits a command line into words by the quoting rules of a shell, without any other shell
-//! feature.
+//! Splits a command line into arguments. Quoting works as in a shell; nothing is expanded.
 //!
 //! This module does no I/O. Rules: POSIX, Shell Command Language, section 2.2, read 2026. Nothing
 //! is special between single quotes. Between double quotes, a backslash escapes `"`, `\`, `$` and a

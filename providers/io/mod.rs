@@ -1,8 +1,8 @@
 //! All access to the outside: network, files, environment, programs and clock.
 //!
-//! Each kind is a trait with a real and a simulated implementation. The only other access is within
-//! the SDKs of some vendors, which have an endpoint setting for tests. [`Io::new`] enables the
-//! environment, DNS and the clock; the others return errors until they are added.
+//! Each kind of I/O has a real and a simulated implementation. Only some vendors' SDKs bypass this
+//! module; tests redirect those with an endpoint setting. [`Io::new`] enables the environment, DNS
+//! and the clock. The other kinds return errors until they are added.
 
 mod clock;
 pub(crate) mod dns;

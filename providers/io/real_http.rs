@@ -34,7 +34,7 @@ pub struct RealHttp {
     clients: Mutex<Vec<Cached>>,
 }
 
-/// The connections for one route.
+/// An HTTP client, and the proxy and TLS settings that it was built with.
 #[derive(Debug)]
 struct Cached {
     route: Route,

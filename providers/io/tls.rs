@@ -1,7 +1,7 @@
 //! The TLS configuration: trusted root certificates, and the client certificate.
 //!
-//! The roots are those of the system, not a list in the program. Operators add their own CA to the
-//! system and expect it to be trusted, and system updates remove roots that are no longer trusted.
+//! The root certificates come from the system's store and are not compiled in. Operators add their
+//! own CA to that store, and system updates remove roots that are no longer trusted.
 
 use std::sync::Arc;
 

@@ -21,9 +21,9 @@ const ASK: &str = "ask the machine's metadata service";
 /// Maximum length of an id or name. Azure and Oracle ids reach 200 characters.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// Timeout for one metadata request, including retries. It is short because the service either
-/// responds within milliseconds or is unreachable, for example from a container beyond its IP hop
-/// limit. After a timeout, the agent soon repeats the lookup.
+/// Timeout for one metadata request, including retries. A reachable service responds within
+/// milliseconds. Waiting longer does not help if it is unreachable, as when its IP hop limit
+/// excludes containers. After a timeout, the agent soon repeats the lookup.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requested lifetime of a token in seconds, longer than any lookup.
@@ -120,7 +120,7 @@ impl<'a> Metadata<'a> {
         Ok(Self { rest, cloud })
     }
 
-    /// A token from IBM's service.
+    /// Requests an access token from IBM's metadata service.
     pub(crate) async fn ibm_token(
         &self,
         method: Method,

@@ -49,9 +49,9 @@ impl Records {
 
     /// The number of known records.
     pub(super) fn len(&self) -> usize {
-        let places = self.instances.values().flatten().count();
+        let targets = self.instances.values().flatten().count();
         let addresses: usize = self.addresses.values().map(BTreeSet::len).sum();
-        self.instances.len() + places + addresses
+        self.instances.len() + targets + addresses
     }
 
     /// Encodes the next mDNS query. It asks for the service's instances, and for the records that
@@ -68,8 +68,8 @@ impl Records {
         };
         add(&self.service, RecordType::PTR);
         let mut missing = Vec::new();
-        for (name, place) in &self.instances {
-            match place {
+        for (name, target) in &self.instances {
+            match target {
                 None => missing.push((name, RecordType::SRV)),
                 Some((_port, host)) if !self.addresses.contains_key(host) => {
                     missing.push((host, RecordType::A));
@@ -102,13 +102,13 @@ impl Records {
         for record in all() {
             if let RData::SRV(srv) = &record.data
                 && srv.port > 0
-                && let Some(place) = self.instances.get_mut(&record.name.to_lowercase())
+                && let Some(target) = self.instances.get_mut(&record.name.to_lowercase())
             {
-                *place = Some((srv.port, srv.target.to_lowercase()));
+                *target = Some((srv.port, srv.target.to_lowercase()));
             }
         }
-        let places = self.instances.values().flatten();
-        let hosts: BTreeSet<Name> = places.map(|(_port, host)| host.clone()).collect();
+        let targets = self.instances.values().flatten();
+        let hosts: BTreeSet<Name> = targets.map(|(_port, host)| host.clone()).collect();
         for record in all() {
             let host = record.name.to_lowercase();
             let ip = match &record.data {
@@ -129,13 +129,13 @@ impl Records {
             addresses,
             ..
         } = self;
-        instances.into_iter().map(move |(name, place)| {
-            let host = place.as_ref().map(|(_port, host)| host);
+        instances.into_iter().map(move |(name, target)| {
+            let host = target.as_ref().map(|(_port, host)| host);
             let ips = host.and_then(|host| addresses.get(host));
             let name = name.to_utf8();
             Instance {
                 name: Some(name.trim_end_matches('.').to_owned()),
-                port: place.as_ref().map(|(port, _host)| *port),
+                port: target.as_ref().map(|(port, _host)| *port),
                 addresses: ips
                     .into_iter()
                     .flatten()

@@ -1,14 +1,14 @@
-//! Shows where a config string is wrong, without showing its secrets.
+//! Redacts secrets from `provider=... key=value` strings, and from errors about them.
 //!
-//! This module does no I/O. The parser provides the position of a mistake, and the providers' key
-//! tables determine what is secret. This module combines them.
+//! This module does no I/O. It also handles malformed strings, so that an error can quote the
+//! string and mark the position of the mistake. The providers' key definitions say what is secret.
 
 mod rules;
 mod scan;
 #[cfg(test)]
 mod tests;
 
-use rules::{Tables, is_name};
+use rules::{Redactor, is_name};
 
 use crate::grammar::{self, GrammarError, MASK, Pair, Pairs, Picture, Reading, visible};
 use crate::{Keys, QueryError};
@@ -32,41 +32,42 @@ pub(crate) fn read(text: &str, all: &[Table]) -> Result<Pairs, GrammarError> {
 
 /// Whether the value of a provider's key must not be shown.
 pub(crate) fn is_secret(provider: &str, key: &str, all: &[Table]) -> bool {
-    of_provider(provider, all).is_secret(key)
+    for_provider(provider, all).is_secret(key)
 }
 
 /// Returns the value of `key` with its secrets redacted. If the provider is unknown, the key's name
 /// is used to guess whether the whole value is secret.
 pub(crate) fn value(provider: &str, key: &str, value: &str, all: &[Table]) -> String {
-    of_provider(provider, all).shown(key, value)
+    for_provider(provider, all).redact_value(key, value)
 }
 
 /// Returns one value of a parsed query with its secrets redacted. `keys` are the key definitions of
 /// the query's provider.
 pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
-    let tables = Tables {
+    let redactor = Redactor {
         own: Some(keys),
         all: &[],
     };
-    tables.shown(key, value)
+    redactor.redact_value(key, value)
 }
 
 /// Formats `text` on one line, replacing everything that may be secret with `mask`. The text need
 /// not be a valid config string.
 pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     let Reading { pairs, .. } = grammar::read(text);
-    let masks = of_string(&pairs, all).masks(text, &pairs);
+    let masks = for_pairs(&pairs, all).masks(text, &pairs);
     let shown = scan::replaced(text, &masks, mask);
     shown.chars().map(visible).collect()
 }
 
-/// Redacts a key name that an error quotes, because it could be a fragment of a secret. The name is
-/// kept if it is a known key, or if the redacted form of `text` shows it anyway.
+/// Redacts a key name that an error quotes. The name may be part of a secret: in `password=my
+/// secret`, the parser takes `secret` for a key. It is kept only if it is a known key, or if the
+/// redacted form of `text` shows it anyway.
 fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
-    let tables = of_string(pairs, all);
-    let shown = scan::replaced(text, &tables.masks(text, pairs), MASK);
+    let redactor = for_pairs(pairs, all);
+    let shown = scan::replaced(text, &redactor.masks(text, pairs), MASK);
     let is_shown = scan::words(&shown).any(|word| word.is_key && word.text == name);
-    if !(name.is_empty() || is_shown || tables.is_known(name)) {
+    if !(name.is_empty() || is_shown || redactor.is_known(name)) {
         MASK.clone_into(name);
     }
 }
@@ -79,7 +80,7 @@ pub(crate) fn masked_error(text: &str, mut error: QueryError, all: &[Table]) -> 
         QueryError::UnknownKey { key, .. } => mask_name(key, text, &pairs, all),
         QueryError::Value { key, why, .. } => {
             if let Some(pair) = pairs.iter().find(|pair| pair.key == *key) {
-                *why = of_string(&pairs, all).phrase(key, &pair.value, why);
+                *why = for_pairs(&pairs, all).redact_message(key, &pair.value, why);
             }
         }
         _ => {}
@@ -87,20 +88,21 @@ pub(crate) fn masked_error(text: &str, mut error: QueryError, all: &[Table]) -> 
     error
 }
 
-/// Draws a string with a caret under the mistake; `None` for a missing key, which has no position.
+/// Renders `text`, redacted, with a caret under the position of `error`. Returns `None` for a
+/// missing key, which has no position.
 pub(crate) fn picture(text: &str, error: &QueryError, all: &[Table]) -> Option<Picture> {
     let Reading { pairs, .. } = grammar::read(text);
-    let tables = of_string(&pairs, all);
-    let at = position(&pairs, error, tables)?;
-    let masks = tables.masks(text, &pairs);
+    let redactor = for_pairs(&pairs, all);
+    let at = position(&pairs, error, redactor)?;
+    let masks = redactor.masks(text, &pairs);
     Some(Picture::new(text, at, &masks))
 }
 
 /// The byte offset in the config string that `error` refers to, usually the start of a key or
 /// value.
-fn position(pairs: &[Pair], error: &QueryError, tables: Tables<'_>) -> Option<usize> {
+fn position(pairs: &[Pair], error: &QueryError, redactor: Redactor<'_>) -> Option<usize> {
     let pair = |name: &str| pairs.iter().find(|pair| pair.key == name);
-    let unknown = || pairs.iter().find(|pair| !tables.takes(&pair.key));
+    let unknown = || pairs.iter().find(|pair| !redactor.accepts(&pair.key));
     match error {
         QueryError::Grammar(error) => Some(error.at()),
         QueryError::NoProvider
@@ -114,14 +116,14 @@ fn position(pairs: &[Pair], error: &QueryError, tables: Tables<'_>) -> Option<us
 
 /// Selects the key definitions for redacting a config string, by its first `provider=` pair. This
 /// works even if the rest of the string is malformed.
-fn of_string<'a>(pairs: &[Pair], all: &'a [Table]) -> Tables<'a> {
+fn for_pairs<'a>(pairs: &[Pair], all: &'a [Table]) -> Redactor<'a> {
     let named = pairs.iter().find(|pair| pair.key == "provider");
-    of_provider(named.map_or("", |pair| &pair.value), all)
+    for_provider(named.map_or("", |pair| &pair.value), all)
 }
 
-fn of_provider<'a>(name: &str, all: &'a [Table]) -> Tables<'a> {
+fn for_provider<'a>(name: &str, all: &'a [Table]) -> Redactor<'a> {
     let own = all.iter().find(|(known, _)| *known == name);
-    Tables {
+    Redactor {
         own: own.map(|(_, keys)| *keys),
         all,
     }

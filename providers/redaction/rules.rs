@@ -1,7 +1,7 @@
 //! Decides which parts of a config string may be shown.
 //!
-//! A secret with a space or a quote in it falls apart into words that look like keys and values.
-//! So everything is masked, except:
+//! Hiding only the values of secret keys is not enough: the unquoted password in `password=a b=c`
+//! parses as two pairs. So everything is redacted, except:
 //!
 //! - the names of known keys;
 //! - the value of a key that the provider's table lists as not secret, without credentials in it;
@@ -47,15 +47,16 @@ const SECRET_WORDS: &[&str] = &[
 /// Suffixes of keys that hold the location of a secret, such as `token_file`.
 const LOCATION_SUFFIXES: &[&str] = &["_file", "_path", "_url"];
 
-/// The key definitions that decide which parts of a `provider=...` string are secret. `own` has
-/// those of the provider that the string names, if it exists. `all` has those of every provider.
+/// Decides from the providers' key definitions which parts of a `provider=...` string are secret.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Tables<'a> {
+pub(super) struct Redactor<'a> {
+    /// The keys of the provider that the string names; `None` if there is no such provider.
     pub(super) own: Option<Keys>,
+    /// The keys of every provider.
     pub(super) all: &'a [Table],
 }
 
-impl Tables<'_> {
+impl Redactor<'_> {
     fn own_keys(&self) -> impl Iterator<Item = &'static Key> {
         self.own.into_iter().flatten().copied().flatten()
     }
@@ -69,7 +70,7 @@ impl Tables<'_> {
     }
 
     /// Whether the provider that the config string names accepts the key `name`.
-    pub(super) fn takes(&self, name: &str) -> bool {
+    pub(super) fn accepts(&self, name: &str) -> bool {
         name == "provider" || self.own_keys().any(|key| key.name == name)
     }
 
@@ -87,7 +88,8 @@ impl Tables<'_> {
     /// provider.
     pub(super) fn is_known(&self, word: &str) -> bool {
         let typos = word.chars().count() / 4;
-        // Users copy `addr_type` from examples for `aws`, which this build may not include.
+        // `addr_type` is listed here because users copy it from examples for `aws`, and this build
+        // may not include that provider.
         matches!(word, "provider" | "addr_type")
             || SECRETS.contains(&word)
             || self.all_keys().any(|key| key.name == word)
@@ -117,6 +119,7 @@ impl Tables<'_> {
                 (urls.masks, end)
             }
         };
+        // In the text that could not be parsed, show only the names of known keys.
         let rest = words(text).filter(|word| word.at.end > checked);
         let hidden = rest.filter(|word| !(word.is_key && self.is_known(word.text)));
         masks.extend(hidden.map(|word| word.at.start.max(checked)..word.at.end));
@@ -133,14 +136,15 @@ impl Tables<'_> {
             value_at,
         } in pairs
         {
+            // An unknown key after a redacted value may be the rest of that secret.
             if !is_name(key) || (follows_mask && !self.is_known(key)) {
                 masks.push(key_at.clone());
             }
-            let is_public = self.takes(key) && !self.is_secret(key);
+            let is_public = self.accepts(key) && !self.is_secret(key);
             let parts = self.value_masks(key, value);
             follows_mask = !is_public || !parts.is_empty();
-            // Redact only parts of a value if it has no escape sequences. Escapes shift the
-            // offsets, so a value with escapes is redacted in full or not at all.
+            // `parts` has offsets into the unescaped value. They do not apply to text with escape
+            // sequences, so such a value is redacted in full or not at all.
             let raw = text
                 .get(value_at.clone())
                 .filter(|raw| is_public && !raw.contains('\\'));
@@ -172,8 +176,8 @@ impl Tables<'_> {
 
     /// Returns the value of the key `name` with its secrets redacted. If the provider is unknown,
     /// the key's name is used to guess whether the whole value is secret.
-    pub(super) fn shown(&self, name: &str, value: &str) -> String {
-        let is_harmless = self.takes(name) || (self.own.is_none() && !self.mentions_secret(name));
+    pub(super) fn redact_value(&self, name: &str, value: &str) -> String {
+        let is_harmless = self.accepts(name) || (self.own.is_none() && !self.mentions_secret(name));
         if !is_harmless || self.is_secret(name) {
             return MASK.to_owned();
         }
@@ -181,7 +185,7 @@ impl Tables<'_> {
     }
 
     /// Redacts the secret parts of `value` wherever the error message `why` quotes them.
-    pub(super) fn phrase(&self, name: &str, value: &str, why: &str) -> String {
+    pub(super) fn redact_message(&self, name: &str, value: &str, why: &str) -> String {
         if self.is_secret(name) && !value.is_empty() {
             return why.replace(value, MASK);
         }

@@ -1,7 +1,7 @@
-//! Finds parts of a string that must be hidden: the user and the query values of URLs, and what
-//! follows the name of a secret.
+//! Scans free text for possible secrets: the credentials and query values of URLs, and whatever
+//! follows a word such as `token=`.
 //!
-//! This module does no I/O. If a string can be read in two ways, more is hidden.
+//! This module does no I/O. If the text is ambiguous, it errs on the side of hiding more.
 
 use std::ops::Range;
 
@@ -25,16 +25,16 @@ impl Urls {
             let is_end = |c: char| c.is_whitespace() || c == '"' || c == '\'';
             let end = start + rest.find(is_end).unwrap_or(rest.len());
             urls.spans.push(from + at..end);
-            urls.take(text, start..end, true);
+            urls.add_masks(text, start..end, true);
             from = end;
         }
         if urls.spans.is_empty() {
-            urls.take(text, 0..text.len(), false);
+            urls.add_masks(text, 0..text.len(), false);
         }
         urls
     }
 
-    /// Whether a byte is inside a URL.
+    /// Whether the byte offset `at` is inside a URL.
     pub(super) fn contains(&self, at: usize) -> bool {
         self.spans.iter().any(|span| span.contains(&at))
     }
@@ -44,13 +44,13 @@ impl Urls {
         self.contains(range.start) || self.spans.iter().any(|span| range.contains(&span.start))
     }
 
-    fn take(&mut self, text: &str, span: Range<usize>, has_scheme: bool) {
+    fn add_masks(&mut self, text: &str, span: Range<usize>, has_scheme: bool) {
         let url = text.get(span.clone()).unwrap_or_default();
-        let user = user(url, has_scheme);
-        if user > 0 {
-            self.masks.push(span.start..span.start + user);
+        let userinfo_len = userinfo_len(url, has_scheme);
+        if userinfo_len > 0 {
+            self.masks.push(span.start..span.start + userinfo_len);
         }
-        let rest = url.get(user..).unwrap_or_default();
+        let rest = url.get(userinfo_len..).unwrap_or_default();
         let (rest, fragment) = match rest.split_once('#') {
             Some((rest, fragment)) if has_scheme => (rest, fragment),
             _ => (rest, ""),
@@ -61,7 +61,7 @@ impl Urls {
         let Some((before, query)) = rest.split_once('?') else {
             return;
         };
-        let mut at = span.start + user + before.len() + 1;
+        let mut at = span.start + userinfo_len + before.len() + 1;
         for pair in query.split(['&', ';']) {
             let name = match pair.split_once('=') {
                 Some((name, _)) => name.len() + 1,
@@ -77,7 +77,7 @@ impl Urls {
 /// The length of the `user:password` part of `url`, which is given without its scheme (RFC 3986,
 /// section 3.2.1). Unescaped characters in the password are tolerated: in `user:pa/ss@host`, `pa`
 /// is not a port number, so the password extends to the `@`.
-fn user(url: &str, has_scheme: bool) -> usize {
+fn userinfo_len(url: &str, has_scheme: bool) -> usize {
     let end = url.find(['/', '?', '#']).unwrap_or(url.len());
     let authority = url.get(..end).unwrap_or_default();
     let port = authority.rsplit_once(':').map_or("", |(_, port)| port);
@@ -103,9 +103,9 @@ pub(super) fn after_secret_name(
             continue;
         }
         let word = text.get(start..at).unwrap_or_default();
-        let is_sign = matches!(c, '=' | ':') || (c.is_whitespace() && word.starts_with('-'));
+        let is_separator = matches!(c, '=' | ':') || (c.is_whitespace() && word.starts_with('-'));
         let name = word.trim_start_matches('-').replace('-', "_");
-        if is_sign && !urls.contains(at) && is_secret(&name) {
+        if is_separator && !urls.contains(at) && is_secret(&name) {
             return Some(at + c.len_utf8());
         }
         start = at + c.len_utf8();
@@ -117,14 +117,14 @@ pub(super) fn after_secret_name(
 pub(super) fn merged(mut masks: Vec<Range<usize>>) -> Vec<Range<usize>> {
     masks.retain(|mask| !mask.is_empty());
     masks.sort_by_key(|mask| mask.start);
-    let mut apart: Vec<Range<usize>> = Vec::with_capacity(masks.len());
+    let mut disjoint: Vec<Range<usize>> = Vec::with_capacity(masks.len());
     for mask in masks {
-        match apart.last_mut() {
+        match disjoint.last_mut() {
             Some(last) if mask.start < last.end => last.end = last.end.max(mask.end),
-            _ => apart.push(mask),
+            _ => disjoint.push(mask),
         }
     }
-    apart
+    disjoint
 }
 
 /// Replaces each range of a string by the mask. The ranges are in order and do not overlap.

@@ -11,8 +11,8 @@ use super::verdict::{is_transient, pause};
 use crate::io::{HttpError, Reply, Request};
 use crate::{Kind, ResolveError};
 
-/// Maximum number of attempts per call. It allows for two throttled responses, a 5xx and a
-/// connection reset in a row, which take five attempts.
+/// Maximum number of attempts per call. A call must survive four failures in a row (two throttled
+/// responses, a 5xx and a connection reset), and this leaves one attempt to spare.
 const ATTEMPTS_MAX: u32 = 6;
 
 /// Initial backoff, doubled with each attempt. The actual delay is a random 50 to 100 % of it.
@@ -25,10 +25,10 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Initial upper bound of the random delay that is added after a throttled response, on top of the
 /// delay that the API requests. The bound doubles with each attempt.
 ///
-/// If 200 agents start at once and the API allows 20 calls per second, 160 of them are throttled,
-/// and they are throttled again if they retry faster than 20 per second. In 20,000 simulated
-/// starts, the share of agents that needed a fifth call was 1.7 % with 6 s, 0.3 % with 7 s, and
-/// zero with 8 s or more. The extra 2 s are a margin for slow machines.
+/// The delay spreads out the retries of agents that start together. The value comes from 20,000
+/// simulated starts of 200 agents against an API that allows 20 calls per second. With 6 s, 1.7 %
+/// of the agents needed a fifth call; with 7 s, 0.3 %; with 8 s or more, none. The extra 2 s are a
+/// margin for slow machines.
 const JITTER_INITIAL: Duration = Duration::from_secs(10);
 
 /// The timeout of one attempt is the lookup timeout divided by this number, which leaves time to

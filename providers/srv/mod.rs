@@ -155,7 +155,7 @@ async fn resolve(lookup: Lookup<'_>, services: Vec<Service>, seen: &mut Seen) {
         let known = known(lookup, &host).await;
         (host, instances, known)
     });
-    let mut asked = stream::iter(asked).buffer_unordered(names::TOGETHER);
+    let mut asked = stream::iter(asked).buffer_unordered(names::CONCURRENT_LOOKUPS);
     while let Some((host, instances, known)) = asked.next().await {
         match known {
             Err(error) => seen.gap(format!("target {host}"), error),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 
-use crate::io::dns::server::{DnsServer, Said, address, srv as wire};
+use crate::io::dns::server::{DnsServer, Response, address, srv as wire};
 use crate::tape::{gaps, shown};
 use crate::{
     Answer, Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind,
@@ -230,12 +230,12 @@ async fn several_records_of_one_target_ask_for_it_once_and_keep_order_unlike_in_
             (
                 "_peers._tcp.example.com.",
                 RecordType::SRV,
-                Said::Truncated(60, records),
+                Response::Truncated(60, records),
             ),
             (
                 "a.example.com.",
                 RecordType::A,
-                Said::Records(20, vec![address("10.0.0.1")]),
+                Response::Records(20, vec![address("10.0.0.1")]),
             ),
         ]
     };

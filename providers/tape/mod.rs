@@ -1,4 +1,5 @@
-//! A server on loopback that plays recorded responses in order, and bad ones.
+//! A mock HTTP server for provider tests. A `Tape` replays a list of `Take`s in order, each an
+//! expected request with its response. It can also send faulty responses.
 //!
 //! ```ignore
 //! let tape = Tape::play([
@@ -63,7 +64,7 @@ pub(crate) struct Asked {
     pub(crate) body: String,
 }
 
-/// The server.
+/// A mock HTTP server on loopback, and the environment for lookups against it.
 #[derive(Debug)]
 pub(crate) struct Tape {
     addr: SocketAddr,
@@ -73,7 +74,7 @@ pub(crate) struct Tape {
     pub(crate) environment: Environment,
     pub(crate) files: FakeFiles,
     pub(crate) limits: Limits,
-    /// What its lookups noted.
+    /// The decisions that providers logged during lookups against this server.
     pub(crate) notes: Notes,
 }
 

@@ -14,7 +14,7 @@ use super::{Asked, State};
 
 pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mutex<State>>) {
     while let Some(asked) = read_request(&mut stream).await {
-        let play = judge(&mut state.lock().unwrap(), &asked);
+        let play = match_request(&mut state.lock().unwrap(), &asked);
         let goes_on = match play {
             Play::Reply {
                 status,
@@ -42,7 +42,7 @@ pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mu
     }
 }
 
-fn judge(state: &mut State, asked: &Asked) -> Play {
+fn match_request(state: &mut State, asked: &Asked) -> Play {
     state.asked.push(asked.clone());
     if let Some(hostile) = state.always {
         return Play::Hostile(hostile);

@@ -7,7 +7,7 @@ pub(crate) fn shown(answer: &Answer) -> Vec<String> {
     answer.contacts.iter().map(ToString::to_string).collect()
 }
 
-/// The missing parts.
+/// The names of the pages, zones or other parts that the lookup could not read.
 pub(crate) fn parts(answer: &Answer) -> Vec<&str> {
     answer.gaps.iter().map(|gap| gap.part.as_str()).collect()
 }

@@ -1,8 +1,8 @@
 //! Stores the last complete answer of each query on disk, in one file per query.
 //!
-//! A file is written under another name and then renamed, so that it is complete or absent. Its
-//! mode is 0600, because the names and addresses of machines should stay private. A file that
-//! cannot be read counts as absent, and the next answer replaces it.
+//! Files are replaced atomically by a rename. Their mode is 0600, because the names and addresses
+//! of machines should stay private. An unreadable file is ignored until the next answer replaces
+//! it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};

@@ -1,6 +1,6 @@
 //! Decides when a query is looked up again.
 //!
-//! Pure: random numbers are arguments.
+//! This module does no I/O. The caller supplies the random number for jitter.
 
 use std::time::Duration;
 

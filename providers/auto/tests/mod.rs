@@ -2,7 +2,7 @@
 
 mod groups;
 
-use super::own::{self, Group, Own, group_of_google};
+use super::own::{self, Group, ThisMachine, group_of_google};
 use super::pod::service;
 use crate::machine::Cloud;
 use crate::machine::tests::Network;
@@ -196,7 +196,7 @@ async fn told(
     cloud: Cloud,
     network: &Network,
     tag: Option<[&str; 2]>,
-) -> Result<Own, ResolveError> {
+) -> Result<ThisMachine, ResolveError> {
     let io = network.io(&FakeFiles::default(), &[]);
     let query = Query::parse("provider=auto").unwrap();
     let limits = Limits::default();

@@ -1,7 +1,7 @@
 //! Resolves host names, and sends other queries to name servers.
 //!
-//! This module sends the queries itself. Resolver libraries have their own server order, cache and
-//! timeouts, while operators expect those of `resolv.conf`.
+//! This module implements the resolver logic itself, because operators expect the behaviour that
+//! `resolv.conf` describes. Resolver libraries have their own server order, cache and timeouts.
 //!
 //! Errors distinguish three cases: the name does not exist; it exists but has no such record; it is
 //! unknown whether it has one. The last case must never be taken for one of the others.

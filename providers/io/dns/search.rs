@@ -1,8 +1,8 @@
 //! Applies the search list to unqualified names, and asks several name servers in order.
 //!
-//! It follows resolv.conf(5), with one difference: if the name servers fail or do not answer for a
-//! name, the search ends. The next name of the search list might exist and belong to another
-//! company's machines.
+//! It follows resolv.conf(5), with one difference: if the name servers fail or time out for one
+//! candidate name, the search ends. Trying the next search domain could return the addresses of
+//! unrelated machines.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
@@ -44,7 +44,7 @@ pub(super) async fn ask(
     };
     let mut has_name = false;
     for name in candidates(&name, settings) {
-        let asked = kinds.iter().map(|kind| of_servers(&name, *kind, settings));
+        let asked = kinds.iter().map(|kind| ask_servers(&name, *kind, settings));
         let answers = join_all(asked).await;
         let is_over = |answer: &Result<_, Miss>| matches!(answer, Ok(_) | Err(Miss::Unknown(_)));
         if answers.iter().any(is_over) {
@@ -92,7 +92,7 @@ pub(super) fn candidates(name: &Name, settings: &Settings) -> Vec<Name> {
 }
 
 /// Asks one server after another, until one answers the query.
-async fn of_servers(
+async fn ask_servers(
     name: &Name,
     kind: RecordType,
     settings: &Settings,
@@ -102,10 +102,10 @@ async fn of_servers(
     }
     let mut last = NetError::NoConnections;
     for _attempt in 0..settings.options.attempts {
-        for server in in_turn(settings) {
+        for server in server_order(settings) {
             match exchange::ask(server, name, kind, settings).await {
                 Err(error) => last = error,
-                Ok(reply) => match judge(&reply, kind) {
+                Ok(reply) => match extract_records(&reply, kind) {
                     Err(Miss::Unknown(error)) => last = error,
                     known => return known,
                 },
@@ -116,7 +116,7 @@ async fn of_servers(
 }
 
 /// The servers in order, starting with the first one, or with a random one if `rotate` is set.
-fn in_turn(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
+fn server_order(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
     let count = u64::try_from(settings.servers.len().max(1)).unwrap_or(1);
     // The standard library seeds `RandomState` randomly, and changes the seed each time.
     let chance = || RandomState::new().hash_one(0_u8) % count;
@@ -129,7 +129,7 @@ fn in_turn(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
 
 /// Extracts the records of type `kind` from a response. If the server refused or failed, returns
 /// `Miss::Unknown`, which tells the caller to try the next server.
-fn judge(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Miss> {
+fn extract_records(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Miss> {
     match reply.metadata.response_code {
         ResponseCode::NoError => {}
         ResponseCode::NXDomain => return Err(Miss::NoName),

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 /// The answer for one name and record type.
 #[derive(Debug, Clone)]
-pub(crate) enum Said {
+pub(crate) enum Response {
     /// These records, valid for so many seconds.
     Records(u32, Vec<RData>),
     /// Like `Records` over TCP. Over UDP, the response is truncated.
@@ -31,7 +31,7 @@ pub(crate) enum Said {
     Plain(u32, Vec<RData>),
 }
 
-type Zone = BTreeMap<(Name, RecordType), Said>;
+type Zone = BTreeMap<(Name, RecordType), Response>;
 
 #[derive(Debug, Default)]
 struct State {
@@ -39,7 +39,6 @@ struct State {
     asked: Vec<String>,
 }
 
-/// The server.
 #[derive(Debug)]
 pub(crate) struct DnsServer {
     pub(crate) addr: SocketAddr,
@@ -74,7 +73,9 @@ pub(crate) fn address(ip: &str) -> RData {
 impl DnsServer {
     /// Starts a server with these names. Known names have no records of other types, and other
     /// names do not exist.
-    pub(crate) async fn start(zone: impl IntoIterator<Item = (&str, RecordType, Said)>) -> Self {
+    pub(crate) async fn start(
+        zone: impl IntoIterator<Item = (&str, RecordType, Response)>,
+    ) -> Self {
         let entry =
             |(name, kind, said): (&str, _, _)| ((Name::from_str(name).unwrap(), kind), said);
         let zone = zone.into_iter().map(entry).collect();
@@ -118,7 +119,7 @@ async fn serve_udp(socket: UdpSocket, state: Arc<Mutex<State>>) {
 
 async fn serve_tcp(listener: TcpListener, state: Arc<Mutex<State>>) {
     while let Ok((stream, _)) = listener.accept().await {
-        // The client closed the connection.
+        // Ignore the error: it means that the client closed the connection.
         let _gone = serve_stream(stream, &state).await;
     }
 }
@@ -147,18 +148,20 @@ fn reply(bytes: &[u8], way: &str, state: &Mutex<State>) -> Option<Vec<u8>> {
     reply.metadata.recursion_desired = true;
     reply.metadata.recursion_available = true;
     match state.zone.get(&(name.clone(), kind)) {
-        Some(Said::Truncated(..)) if way == "udp" => reply.metadata.truncation = true,
-        Some(Said::Nothing) => return None,
-        Some(Said::Plain(..)) if asked.edns.is_some() => {
+        Some(Response::Truncated(..)) if way == "udp" => reply.metadata.truncation = true,
+        Some(Response::Nothing) => return None,
+        Some(Response::Plain(..)) if asked.edns.is_some() => {
             reply.metadata.response_code = ResponseCode::FormErr;
         }
-        Some(Said::Records(ttl, all) | Said::Truncated(ttl, all) | Said::Plain(ttl, all)) => {
+        Some(
+            Response::Records(ttl, all) | Response::Truncated(ttl, all) | Response::Plain(ttl, all),
+        ) => {
             let record = |data: &RData| Record::from_rdata(name.clone(), *ttl, data.clone());
             reply.answers = all.iter().map(record).collect();
         }
-        Some(Said::Fails) => reply.metadata.response_code = ResponseCode::ServFail,
-        Some(Said::Refuses) => reply.metadata.response_code = ResponseCode::Refused,
-        Some(Said::NoName) => reply.metadata.response_code = ResponseCode::NXDomain,
+        Some(Response::Fails) => reply.metadata.response_code = ResponseCode::ServFail,
+        Some(Response::Refuses) => reply.metadata.response_code = ResponseCode::Refused,
+        Some(Response::NoName) => reply.metadata.response_code = ResponseCode::NXDomain,
         None if !is_name => reply.metadata.response_code = ResponseCode::NXDomain,
         None => {}
     }

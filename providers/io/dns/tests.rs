@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hickory_proto::rr::{Name, RecordType};
 
-use super::server::{DnsServer, Said, address, srv};
+use super::server::{DnsServer, Response, address, srv};
 use super::settings::Settings;
 use super::system::of_machine;
 use super::{
@@ -55,7 +55,7 @@ async fn the_hosts_file_is_read() {
 
 #[tokio::test]
 async fn the_addresses_of_a_name_may_be_kept_for_the_shortest_of_their_times() {
-    let records = |ttl, ip| Said::Records(ttl, vec![address(ip)]);
+    let records = |ttl, ip| Response::Records(ttl, vec![address(ip)]);
     let server = DnsServer::start([
         ("a.example.", RecordType::A, records(60, "10.0.0.1")),
         ("a.example.", RecordType::AAAA, records(9, "2001:db8::1")),
@@ -83,10 +83,10 @@ async fn no_name_no_record_and_a_server_that_fails_are_told_apart() {
         (
             "a.example.",
             RecordType::A,
-            Said::Records(9, vec![address("10.0.0.1")]),
+            Response::Records(9, vec![address("10.0.0.1")]),
         ),
-        ("broken.example.", RecordType::A, Said::Fails),
-        ("gone.example.", RecordType::A, Said::NoName),
+        ("broken.example.", RecordType::A, Response::Fails),
+        ("gone.example.", RecordType::A, Response::NoName),
     ])
     .await;
     let found = ask(server.addr, "a.example", RecordKind::A).await.unwrap();
@@ -114,7 +114,7 @@ async fn a_truncated_reply_is_asked_for_again_over_tcp() {
     let zone = [(
         "_s._tcp.example.",
         RecordType::SRV,
-        Said::Truncated(9, many),
+        Response::Truncated(9, many),
     )];
     let server = DnsServer::start(zone).await;
     let found = ask(server.addr, "_s._tcp.example", RecordKind::Srv)
@@ -175,12 +175,12 @@ fn the_search_list_counts_for_names_without_a_dot_at_the_end() {
 
 #[tokio::test]
 async fn a_name_that_nobody_vouches_for_ends_the_search_and_one_that_is_not_there_does_not() {
-    let records = |ip| Said::Records(9, vec![address(ip)]);
+    let records = |ip| Response::Records(9, vec![address(ip)]);
     let server = DnsServer::start([
-        ("q.broken.example.", RecordType::A, Said::Fails),
-        ("q.silent.example.", RecordType::A, Said::Nothing),
+        ("q.broken.example.", RecordType::A, Response::Fails),
+        ("q.silent.example.", RecordType::A, Response::Nothing),
         ("q.other.example.", RecordType::A, records("10.0.0.1")),
-        ("q.empty.example.", RecordType::TXT, Said::Fails),
+        ("q.empty.example.", RecordType::TXT, Response::Fails),
     ])
     .await;
     let of = async |domains: &[&str]| known("q", &searching(&[server.addr], domains)).await;
@@ -202,7 +202,7 @@ async fn a_name_that_nobody_vouches_for_ends_the_search_and_one_that_is_not_ther
 
 #[tokio::test]
 async fn both_families_come_from_one_name_of_the_search_list() {
-    let records = |ip| Said::Records(9, vec![address(ip)]);
+    let records = |ip| Response::Records(9, vec![address(ip)]);
     let server = DnsServer::start([
         ("q.a.example.", RecordType::A, records("10.0.0.1")),
         ("q.b.example.", RecordType::AAAA, records("fd00::2")),
@@ -214,7 +214,7 @@ async fn both_families_come_from_one_name_of_the_search_list() {
 
 #[tokio::test]
 async fn a_name_of_the_hosts_file_is_answered_from_it_alone_and_no_server_is_asked() {
-    let records = || Said::Records(9, vec![address("127.77.1.4")]);
+    let records = || Response::Records(9, vec![address("127.77.1.4")]);
     let server = DnsServer::start([
         ("node1.corp.", RecordType::A, records()),
         ("node2.corp.", RecordType::A, records()),
@@ -240,11 +240,11 @@ async fn a_name_of_the_hosts_file_is_answered_from_it_alone_and_no_server_is_ask
 #[tokio::test]
 async fn a_family_that_is_silent_leaves_the_other_and_is_told() {
     let server = DnsServer::start([
-        ("a.example.", RecordType::A, Said::Nothing),
+        ("a.example.", RecordType::A, Response::Nothing),
         (
             "a.example.",
             RecordType::AAAA,
-            Said::Records(9, vec![address("fd00::1")]),
+            Response::Records(9, vec![address("fd00::1")]),
         ),
     ])
     .await;
@@ -256,10 +256,10 @@ async fn a_family_that_is_silent_leaves_the_other_and_is_told() {
 
 #[tokio::test]
 async fn servers_are_asked_in_their_order_and_the_next_one_only_if_one_does_not_know() {
-    let of = async |said: Said| DnsServer::start([("a.example.", RecordType::A, said)]).await;
-    let knows = of(Said::Records(9, vec![address("10.0.0.1")])).await;
-    let denies = of(Said::NoName).await;
-    for silent in [Said::Nothing, Said::Fails, Said::Refuses] {
+    let of = async |said: Response| DnsServer::start([("a.example.", RecordType::A, said)]).await;
+    let knows = of(Response::Records(9, vec![address("10.0.0.1")])).await;
+    let denies = of(Response::NoName).await;
+    for silent in [Response::Nothing, Response::Fails, Response::Refuses] {
         let first = of(silent.clone()).await;
         let settings = searching(&[first.addr, knows.addr, denies.addr], &[]);
         let found = known("a.example.", &settings).await;
@@ -278,7 +278,7 @@ async fn options_choose_the_way_and_an_old_server_is_asked_without_extensions() 
     let server = DnsServer::start([(
         "a.example.",
         RecordType::A,
-        Said::Plain(9, vec![address("10.0.0.1")]),
+        Response::Plain(9, vec![address("10.0.0.1")]),
     )])
     .await;
     let of = |options: &str| {
