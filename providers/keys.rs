@@ -107,7 +107,7 @@ impl Key {
     pub(crate) fn judge(&self, value: &str) -> Result<(), String> {
         if !self.choices.is_empty() && !self.choices.contains(&value) {
             let choices = self.choices.join(", ");
-            return Err(format!("is one of {choices}, not `{value}`"));
+            return Err(format!("must be one of {choices}, not `{value}`"));
         }
         self.check.map_or(Ok(()), |check| check(value))
     }
@@ -123,7 +123,7 @@ pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Resu
     };
     let first = all.map_or_else(String::new, |all| format!("`{all}` or "));
     let known = known.join(", ");
-    Err(format!("is {first}a list of {known}, not `{wrong}`"))
+    Err(format!("must be {first}a list of {known}, not `{wrong}`"))
 }
 
 /// The values that Go's `strconv.ParseBool`, and therefore go-discover, accepts as booleans.

@@ -31,7 +31,7 @@ pub(crate) const TYPE: Key =
 /// The option `min_records=`: a lookup that finds fewer DNS records counts as incomplete.
 pub(crate) const MIN_RECORDS: Key = Key::optional(
     "min_records",
-    "fewer records than this are a gap; with 0 no record is an empty answer and no gap",
+    "the result is incomplete with fewer records than this; 0 accepts an empty result",
 )
 .checked(check_count);
 
@@ -114,7 +114,10 @@ pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> Resolve
     let (kind, cause) = match error {
         DnsError::NoName { .. } => (Kind::Answer, "there is no such name"),
         DnsError::NoAddress { .. } => (Kind::Answer, "the name has no such record"),
-        DnsError::Unavailable { .. } => (Kind::Unavailable, "the name servers do not say"),
+        DnsError::Unavailable { .. } => (
+            Kind::Unavailable,
+            "the name servers failed or did not respond",
+        ),
         DnsError::Shut { .. } => (Kind::Internal, "this lookup cannot ask name servers"),
     };
     lookup
@@ -133,7 +136,7 @@ pub(crate) fn min_records(lookup: Lookup<'_>) -> Option<usize> {
 pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> {
     let wanted = min_records(lookup).filter(|wanted| found < *wanted)?;
     let error = lookup.error(Kind::Answer, "look up");
-    let counts = format!("{found} records where `min_records` wants {wanted}");
+    let counts = format!("{found} records, but `min_records` requires {wanted}");
     Some(error.with("reply", &counts))
 }
 
@@ -141,7 +144,7 @@ pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> 
 pub(crate) fn check_names(list: &str) -> Result<(), String> {
     let is_good = |name: &str| place::is_name(name.strip_suffix('.').unwrap_or(name));
     match list.split(',').map(str::trim).find(|name| !is_good(name)) {
-        Some(wrong) => Err(format!("has `{wrong}`, which is no host name")),
+        Some(wrong) => Err(format!("has `{wrong}`, which is not a host name")),
         None => Ok(()),
     }
 }
@@ -150,7 +153,7 @@ fn check_resolver(text: &str) -> Result<(), String> {
     match server(text) {
         Some(_server) => Ok(()),
         None => Err(format!(
-            "is an IP address with an optional port, not `{text}`"
+            "must be an IP address with an optional port, not `{text}`"
         )),
     }
 }
@@ -158,7 +161,7 @@ fn check_resolver(text: &str) -> Result<(), String> {
 fn check_count(text: &str) -> Result<(), String> {
     match text.parse::<u16>() {
         Ok(_count) => Ok(()),
-        Err(_no_count) => Err(format!("is a number from 0 to 65535, not `{text}`")),
+        Err(_no_count) => Err(format!("must be a number from 0 to 65535, not `{text}`")),
     }
 }
 

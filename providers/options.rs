@@ -71,7 +71,7 @@ pub(crate) fn check_url(text: &str) -> Result<(), String> {
     match Url::parse(text) {
         Ok(url) if plain(&url) => Ok(()),
         _ => Err(
-            "is https:// or http:// with a host, an optional port and path, and no more".to_owned(),
+            "must be https:// or http:// with only a host and an optional port and path".to_owned(),
         ),
     }
 }
@@ -79,7 +79,7 @@ pub(crate) fn check_url(text: &str) -> Result<(), String> {
 fn check_proxy(text: &str) -> Result<(), String> {
     match Url::parse(text) {
         Ok(url) if matches!(url.scheme(), "https" | "http") && url.has_host() => Ok(()),
-        _ => Err("is https:// or http:// with a host".to_owned()),
+        _ => Err("must be https:// or http:// with a host".to_owned()),
     }
 }
 

@@ -12,7 +12,7 @@ const NAME_CHARS_MAX: usize = 253;
 /// Parses a host with an optional port. An error is a sentence without its subject ("has ..."),
 /// which the caller supplies, such as the name of the option.
 pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
-    let wrong = || format!("has `{text}`, which is no address or name with an optional port");
+    let wrong = || format!("has `{text}`, which is not an address or name with an optional port");
     if let Ok(ip) = text.parse() {
         return Ok((Host::Ip(ip), None));
     }

@@ -120,7 +120,7 @@ impl AddressPolicy {
     fn without_address(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         if let Some(host) = hosts.find(|host| is_unusable(host)) {
-            return Fate::Unreachable(format!("says {host}, which is no host's address"));
+            return Fate::Unreachable(format!("reports {host}, which is not a valid host address"));
         }
         if self.order.is_empty() || instance.addresses.is_empty() {
             return Fate::Dropped("has no address".to_owned());
@@ -161,7 +161,7 @@ fn kinds(list: &str) -> Result<Vec<AddressKind>, String> {
         let mut known = AddressKind::ALL.into_iter();
         known.find(|kind| kind.as_str() == word).ok_or_else(|| {
             let names = AddressKind::ALL.map(AddressKind::as_str).join(", ");
-            format!("is a list of {names}, not `{word}`")
+            format!("must be a list of {names}, not `{word}`")
         })
     };
     list.split(',').map(str::trim).map(one).collect()
@@ -171,7 +171,7 @@ fn port(text: &str) -> Result<Option<u16>, String> {
     match text.parse() {
         _ if text.is_empty() => Ok(None),
         Ok(port) if port > 0 => Ok(Some(port)),
-        _ => Err(format!("is a number from 1 to 65535, not `{text}`")),
+        _ => Err(format!("must be a number from 1 to 65535, not `{text}`")),
     }
 }
 
@@ -188,7 +188,9 @@ fn network(text: &str) -> Result<Option<Network>, String> {
     let most = if ip.is_ipv4() { 32 } else { 128 };
     match bits.parse::<u8>() {
         Ok(bits) if bits <= most => Ok(Some(Network::Range(ip, bits))),
-        _ => Err(format!("has a prefix of 0 to {most} bits, not `{bits}`")),
+        _ => Err(format!(
+            "must have a prefix of 0 to {most} bits, not `{bits}`"
+        )),
     }
 }
 
@@ -285,7 +287,7 @@ mod tests {
         for text in ["0.0.0.0", "::", "255.255.255.255", "224.0.0.1", "ff02::1"] {
             let with = |instance: Instance| instance.with_address(Address::of(ip(text)));
             let fate = policy("", &[]).choose(&with(Instance::from_call("list")));
-            let why = format!("says {text}, which is no host's address");
+            let why = format!("reports {text}, which is not a valid host address");
             assert_eq!(fate, Fate::Unreachable(why));
             let every = policy("", &[]);
             assert_eq!(every.choose(&with(machine())), every.choose(&machine()));

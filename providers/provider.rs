@@ -188,7 +188,7 @@ impl Lookup<'_> {
         let file = file.await.map_err(|cause| error().with_source(cause))?;
         let text = decode_text(&file.bytes).unwrap_or_default();
         if text.trim().is_empty() {
-            return Err(error().with("cause", "it is empty, or no text"));
+            return Err(error().with("cause", "the file is empty or not text"));
         }
         Ok(Secret::new(text.trim()))
     }

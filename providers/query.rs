@@ -90,7 +90,7 @@ const GONE: [(&str, &str); 3] = [
 fn hint(valid: &[&'static str]) -> String {
     match valid {
         [] => "this build has none".to_owned(),
-        [only] => format!("is `{only}` meant?"),
+        [only] => format!("did you mean `{only}`?"),
         several => format!("one of {}", several.join(", ")),
     }
 }

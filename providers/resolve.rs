@@ -65,7 +65,7 @@ fn finish(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, R
         if answer.contacts.is_empty() || error.kind() == Kind::Answer {
             return Err(error);
         }
-        let part = "all that follows".to_owned();
+        let part = "remaining results".to_owned();
         answer.gaps.push(Gap { part, error });
     }
     match answer.gaps.first() {

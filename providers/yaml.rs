@@ -23,7 +23,7 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
     for item in Parser::new_from_str(text) {
         let (event, span) = item.map_err(|error: ScanError| {
             let line = error.marker().line();
-            format!("is no YAML: {} in line {line}", error.info())
+            format!("is not valid YAML: {} in line {line}", error.info())
         })?;
         let line = span.start.line();
         let taken = reader.take(event);
@@ -55,7 +55,7 @@ impl Reader {
             Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
                 Some((Open::List(list), anchor)) => self.add(Value::Array(list), anchor, 1),
                 Some((Open::Map(map, _), anchor)) => self.add(Value::Object(map), anchor, 1),
-                None => Err("ends what was never begun"),
+                None => Err("closes a list or map that was not opened"),
             },
             Event::Scalar(text, style, anchor, tag) => {
                 let is_plain = matches!(style, ScalarStyle::Plain) && tag.is_none();
@@ -68,7 +68,7 @@ impl Reader {
             }
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
                 Some((value, values)) => self.add(value, 0, values),
-                None => Err("has an alias of nothing"),
+                None => Err("has an alias without an anchor"),
             },
             Event::DocumentStart(_) if self.done.is_some() => Err("has a second document"),
             Event::Nothing
@@ -81,7 +81,7 @@ impl Reader {
 
     fn start(&mut self, open: Open, anchor: usize) -> Result<(), &'static str> {
         if self.open.len() >= DEPTH_MAX {
-            return Err("has too many lists and maps within one another");
+            return Err("is nested too deeply");
         }
         self.open.push((open, anchor));
         Ok(())
@@ -103,11 +103,11 @@ impl Reader {
             None => self.done = Some(value),
             Some((Open::List(list), _)) => list.push(value),
             Some((Open::Map(map, key), _)) => match (key.take(), value) {
-                (Some(key), _) if map.contains_key(&key) => return Err("has a key twice"),
+                (Some(key), _) if map.contains_key(&key) => return Err("has a duplicate key"),
                 (Some(key), value) => drop(map.insert(key, value)),
                 (None, Value::String(text)) => *key = Some(text),
                 (None, Value::Number(number)) => *key = Some(number.to_string()),
-                (None, _) => return Err("has a key that is no text"),
+                (None, _) => return Err("has a key that is not a string"),
             },
         }
         Ok(())
@@ -192,7 +192,7 @@ mod tests {
         }
         let said = |text| parse(text).unwrap_err();
         assert!(
-            said(&*deep).contains("within one another"),
+            said(&*deep).contains("nested too deeply"),
             "{}",
             said(&*deep)
         );

@@ -94,7 +94,7 @@ pub(super) async fn own_tag(
         );
         error.with("cause", &cause).with(
             "hint",
-            "if it is in none, add `tag_key` and `tag_value`, and tag the machines so",
+            "if it is in none, add `tag_key` and `tag_value`, and tag the machines to match",
         )
     })
 }

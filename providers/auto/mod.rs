@@ -33,7 +33,7 @@ const ABOUT: About = About {
 const KEYS: &[Key] = &[
     Key::optional(
         "cloud",
-        "cloud of this machine, where it does not show by itself; default: as recognised",
+        "cloud of this machine, if it cannot be detected; default: detected",
     )
     .choices(&[
         "k8s",
@@ -82,8 +82,8 @@ impl Provider for Auto {
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         let has = |key| query.value(key).is_some();
         match (has("tag_key"), has("tag_value")) {
-            (true, false) => Err(query.refusal("tag_value", "is missing beside `tag_key`")),
-            (false, true) => Err(query.refusal("tag_key", "is missing beside `tag_value`")),
+            (true, false) => Err(query.refusal("tag_value", "is required with `tag_key`")),
+            (false, true) => Err(query.refusal("tag_key", "is required with `tag_value`")),
             _ => Ok(()),
         }
     }
@@ -105,7 +105,7 @@ impl Provider for Auto {
 async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     if let Some(configured) = lookup.query.value("cloud").and_then(Cloud::from_word) {
         lookup.io.step(&format!(
-            "takes this machine for one of {}, as it was told",
+            "assuming {}, as set by `cloud`",
             configured.title()
         ));
         return Ok(configured);
@@ -118,15 +118,15 @@ async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
             .step(&format!("recognised {title} by {}{value}", sign.fact()));
         return Ok(cloud);
     }
-    let shown = format!("this machine shows no cloud ({})", facts.shown());
+    let shown = format!("no cloud was detected on this machine ({})", facts.shown());
     let error = ResolveError::new(Kind::Query, NAME, RECOGNISE).with("cause", &shown);
     let error = match own::cloud_init_name(lookup).await {
-        Some(name) => error.with("cloud-init takes it for", &name),
+        Some(name) => error.with("cloud-init reports", &name),
         None => error,
     };
     Err(error.with(
         "hint",
-        "name the cloud as `cloud`, or the provider, or use `dns`, `file` or `static`",
+        "set `cloud`, use the cloud's own provider, or use `dns`, `file` or `static`",
     ))
 }
 
@@ -170,7 +170,7 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         let hint = if query.provider() == "dns" {
             "the pod may have just started, or its Service lacks `publishNotReadyAddresses: true`"
         } else {
-            "it may have just started, the credentials may be of another project, or a right is missing"
+            "it may have just started, the credentials may belong to another project, or a permission may be missing"
         };
         return Err(error.with("reply", &reply).with("hint", hint));
     }

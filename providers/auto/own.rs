@@ -316,7 +316,8 @@ pub(super) async fn file(lookup: Lookup<'_>, path: &str) -> Option<String> {
 }
 
 fn no_group_error(group: &str, id: &str) -> ResolveError {
-    let cause =
-        format!("{id} is in no {group}; add `tag_key` and `tag_value`, and tag the machines so");
+    let cause = format!(
+        "{id} is in no {group}; add `tag_key` and `tag_value`, and tag the machines to match"
+    );
     ResolveError::new(Kind::Query, NAME, "find the group of this machine").with("cause", &cause)
 }

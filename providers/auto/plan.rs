@@ -31,10 +31,10 @@ pub(super) fn with_tag(cloud: Cloud, [key, value]: [&str; 2]) -> Pairs {
 pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
     match cloud {
         Cloud::VSphere => Some(
-            "a machine is told nothing of its vCenter; write `provider=vsphere host=... user=... category_name=... tag_name=...`",
+            "a VM cannot detect its vCenter; use `provider=vsphere host=... user=... category_name=... tag_name=...`",
         ),
         Cloud::Proxmox => Some(
-            "a machine is told nothing of its cluster; write `provider=proxmox host=... tag_name=...`",
+            "a VM cannot detect its Proxmox cluster; use `provider=proxmox host=... tag_name=...`",
         ),
         _ => None,
     }
@@ -45,19 +45,19 @@ pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
 pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
     match cloud {
         Cloud::Ecs => Some(
-            "a task is not told its service; add `tag_key` and `tag_value`, and tag the tasks so",
+            "an ECS task cannot detect its service; add `tag_key` and `tag_value`, and tag the tasks to match",
         ),
         Cloud::Hetzner => Some(
-            "Hetzner Cloud has no groups of machines; add `tag_key` and `tag_value`, and label the servers so",
+            "Hetzner Cloud has no groups of machines; add `tag_key` and `tag_value`, and label the servers to match",
         ),
         Cloud::Linode => Some(
-            "Linode has no groups of machines; add `tag_key` and `tag_value`, and tag the Linodes so, as in `role:server`",
+            "Linode has no groups of machines; add `tag_key` and `tag_value`, and tag the Linodes to match, as in `role:server`",
         ),
         Cloud::Scaleway => Some(
-            "Scaleway has no groups of machines; add `tag_key` and `tag_value`, and tag the instances so, as in `role:server`",
+            "Scaleway has no groups of machines; add `tag_key` and `tag_value`, and tag the instances to match, as in `role:server`",
         ),
         Cloud::Vultr => Some(
-            "Vultr has no groups of machines; add `tag_key` and `tag_value`, and tag the instances so, as in `role:server`",
+            "Vultr has no groups of machines; add `tag_key` and `tag_value`, and tag the instances to match, as in `role:server`",
         ),
         _ => None,
     }

@@ -167,10 +167,11 @@ fn with_scheme(text: &str, scheme: &str) -> String {
 
 fn check_server(text: &str) -> Result<(), String> {
     if text.starts_with("unix:") {
-        return Err("is a TCP address; a Unix socket is not asked".to_owned());
+        return Err("must be a TCP address; Unix sockets are not supported".to_owned());
     }
-    check_url(&with_scheme(text, "http"))
-        .map_err(|_no_url| "is `host:port`, or a URL with no more than an optional path".to_owned())
+    check_url(&with_scheme(text, "http")).map_err(|_no_url| {
+        "must be `host:port`, or a URL with no more than an optional path".to_owned()
+    })
 }
 
 fn check_pairs(list: &str) -> Result<(), String> {
@@ -180,7 +181,7 @@ fn check_pairs(list: &str) -> Result<(), String> {
     };
     match list.split(',').find(|pair| !is_pair(pair)) {
         Some(wrong) => Err(format!(
-            "is `name:value`, separated by commas, not `{wrong}`"
+            "must be `name:value`, separated by commas, not `{wrong}`"
         )),
         None => Ok(()),
     }

@@ -183,12 +183,12 @@ fn record_gaps(
 ) {
     if let Some(cause) = acl_filter_reason(rest.lookup(), reply) {
         let error = rest.error(Kind::Denied, operation).with("cause", cause);
-        seen.gap(format!("{part}, what the token may not see"), error);
+        seen.gap(format!("{part}, entries hidden by ACLs"), error);
     }
     if reply.header("x-consul-knownleader") == Some("false") {
         let error = rest.error(Kind::Unavailable, operation);
-        let error = error.with("cause", "the catalogue has no leader and may be old");
-        seen.gap(format!("{part}, what is newer than the list"), error);
+        let error = error.with("cause", "the catalogue has no leader and may be stale");
+        seen.gap(format!("{part}, recent changes"), error);
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) fn split(text: &str) -> Result<Vec<String>, String> {
             '\'' => single(&mut rest, word.get_or_insert_default())?,
             '"' => double(&mut rest, word.get_or_insert_default())?,
             '\\' => {
-                let escaped = rest.next().ok_or("ends behind a backslash")?;
+                let escaped = rest.next().ok_or("ends with a backslash")?;
                 word.get_or_insert_default().push(escaped);
             }
             c => word.get_or_insert_default().push(c),
@@ -28,7 +28,7 @@ pub(super) fn split(text: &str) -> Result<Vec<String>, String> {
     match words.first() {
         None => Err("names no program".to_owned()),
         Some(program) if !program.starts_with('/') => Err(format!(
-            "begins with the absolute path of a program, not `{program}`"
+            "must begin with the absolute path of a program, not `{program}`"
         )),
         Some(_program) => Ok(words),
     }

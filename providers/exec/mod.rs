@@ -44,12 +44,12 @@ const KEYS: &[Key] = &[
     .checked(check_names),
     Key::optional(
         "partial_code",
-        "exit code that means: these addresses, and some are missing",
+        "exit code with which the program reports an incomplete list",
     )
     .checked(check_code),
     Key::optional(
         "timeout",
-        "seconds until the program and its children are killed; default: 27 of a lookup's 30",
+        "seconds until the program and its children are killed; default: 27, which is 90 % of the lookup timeout",
     )
     .checked(check_timeout),
 ];
@@ -103,7 +103,7 @@ impl Provider for Program {
             seen.instances.extend(found);
             if is_partial {
                 seen.gap(
-                    "what the program says is missing",
+                    "part of the program's results",
                     with_exit_status(error(Kind::Unavailable), &output),
                 );
             }
@@ -173,7 +173,7 @@ fn timeout(query: &Query) -> Option<Duration> {
 fn check_code(text: &str) -> Result<(), String> {
     match text.parse::<u8>() {
         Ok(code) if code > 0 => Ok(()),
-        _ => Err(format!("is a number from 1 to 255, not `{text}`")),
+        _ => Err(format!("must be a number from 1 to 255, not `{text}`")),
     }
 }
 
@@ -181,7 +181,7 @@ fn check_timeout(text: &str) -> Result<(), String> {
     match text.parse::<u16>() {
         Ok(seconds) if seconds > 0 => Ok(()),
         _ => Err(format!(
-            "is a number of seconds from 1 to 65535, not `{text}`"
+            "must be a number of seconds from 1 to 65535, not `{text}`"
         )),
     }
 }
@@ -192,7 +192,7 @@ fn check_names(list: &str) -> Result<(), String> {
         !name.is_empty() && name.bytes().all(letters)
     };
     match list.split(',').map(str::trim).find(|name| !is_name(name)) {
-        Some(wrong) => Err(format!("has `{wrong}`, which is no name of a variable")),
+        Some(wrong) => Err(format!("has `{wrong}`, which is not a variable name")),
         None => Ok(()),
     }
 }

@@ -11,9 +11,9 @@ pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instanc
     let text = crate::decode_text(stdout).map_err(|_no_text| "is not UTF-8")?;
     let text = text.trim();
     if text.is_empty() {
-        return Err("is empty; no address is `[]`".to_owned());
+        return Err("is empty; print `[]` for no addresses".to_owned());
     }
-    let wrong = |error: serde_json::Error| format!("is wrong: {error}");
+    let wrong = |error: serde_json::Error| format!("is invalid: {error}");
     // A leading `[` does not imply JSON: it also starts an IPv6 address such as `[fd00::1]:8301`.
     // So a JSON error is reported only if the output looks like a JSON list.
     match serde_json::from_str::<Vec<Entry>>(text) {

@@ -39,14 +39,16 @@ pub(super) fn instances(
     call: &'static str,
 ) -> Result<Vec<Instance>, String> {
     if text.trim().is_empty() {
-        return Err("is empty; one without hosts is `[]`, or a comment on a line".to_owned());
+        return Err("is empty; write `[]` or a comment line for no hosts".to_owned());
     }
     let list: Vec<Entry> = match format {
         Format::Lines => return lines(text, call),
-        Format::Json => serde_json::from_str(text).map_err(|error| format!("is wrong: {error}"))?,
+        Format::Json => {
+            serde_json::from_str(text).map_err(|error| format!("is invalid: {error}"))?
+        }
         Format::Yaml => {
             let value = yaml::parse(text)?;
-            serde_json::from_value(value).map_err(|error| format!("is wrong: {error}"))?
+            serde_json::from_value(value).map_err(|error| format!("is invalid: {error}"))?
         }
     };
     list::instances(list, call)

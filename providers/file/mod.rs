@@ -25,7 +25,7 @@ use format::Format;
 const NAME: &str = "file";
 
 const ABOUT: About = About {
-    finds: "the hosts in files, in Prometheus' file_sd form or one on a line",
+    finds: "the hosts in files, in Prometheus' file_sd format or one per line",
     credentials: "",
     permissions: "reading the files",
     link: "https://prometheus.io/docs/prometheus/latest/configuration/configuration/#file_sd_config",
@@ -44,7 +44,7 @@ const KEYS: &[Key] = &[
     .checked(check_labels),
     Key::filled(
         "path",
-        "files, separated by commas; a file name may contain one `*`, its folder none",
+        "files, separated by commas; a file name may contain one `*`, but its directory may not",
     )
     .checked(check_paths),
 ];
@@ -167,7 +167,7 @@ async fn matching(lookup: Lookup<'_>, path: &str, seen: &mut Seen) -> Vec<PathBu
     found.retain(is_match);
     let files_max = lookup.limits.pages;
     let problem = match found.len() {
-        0 => "no file has such a name".to_owned(),
+        0 => "no file matches the pattern".to_owned(),
         many if many > files_max => format!("{many} files, more than the limit of {files_max}"),
         _ => return found,
     };
@@ -206,7 +206,7 @@ fn label(pair: &str) -> Option<(&str, &str)> {
 fn check_labels(list: &str) -> Result<(), String> {
     match list.split(',').find(|pair| label(pair).is_none()) {
         Some(wrong) => Err(format!(
-            "is `name=value`, separated by commas, not `{wrong}`"
+            "must be `name=value`, separated by commas, not `{wrong}`"
         )),
         None => Ok(()),
     }

@@ -161,7 +161,7 @@ async fn one_bad_file_among_several_is_a_gap() {
     assert_eq!(gaps(&answer), wanted);
     let error = ask(files, "path=/q/*.json").await.unwrap_err();
     assert!(
-        error.to_string().contains("no file has such a name"),
+        error.to_string().contains("no file matches the pattern"),
         "{error}"
     );
 }

@@ -27,7 +27,7 @@ impl fmt::Display for Broken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unbalanced => "the closing quote is missing",
-            Self::Unterminated => "the text ends behind a backslash",
+            Self::Unterminated => "the text ends with a backslash",
             Self::Syntax => "an escape, line break or byte is not allowed in quotes",
         })
     }
@@ -112,16 +112,16 @@ impl fmt::Display for Mistake {
                 let after = Shown::name(after);
                 write!(
                     f,
-                    "unexpected `=` behind `{after}`; a value with `=` needs double quotes"
+                    "unexpected `=` after `{after}`; a value with `=` needs double quotes"
                 )
             }
             Self::BadKey { after, why } => {
-                write!(f, "the key behind `{}`: {why}", Shown::name(after))
+                write!(f, "the key after `{}`: {why}", Shown::name(after))
             }
             Self::TooLong { bytes } => {
                 write!(
                     f,
-                    "the string has {bytes} bytes; at most {TEXT_BYTES_MAX} are taken"
+                    "the string has {bytes} bytes; at most {TEXT_BYTES_MAX} are allowed"
                 )
             }
             Self::TooManyKeys => write!(f, "more than {KEYS_MAX} keys"),

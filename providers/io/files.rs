@@ -88,7 +88,7 @@ impl Files for SystemFiles {
             // Check the file type first: opening a pipe blocks until it has a writer, and no
             // timeout can interrupt that.
             if about.is_dir() || about.file_type().is_fifo() || about.file_type().is_socket() {
-                return Err(failed(io::Error::other("it is no regular file")));
+                return Err(failed(io::Error::other("not a regular file")));
             }
             let file = tokio::fs::File::open(path).await.map_err(failed)?;
             let modified = file.metadata().await.and_then(|about| about.modified());

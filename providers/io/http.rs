@@ -140,7 +140,7 @@ pub enum HttpError {
         cause: String,
     },
     /// The connection broke within the response.
-    #[error("the reply broke off: {cause}")]
+    #[error("the response was cut short: {cause}")]
     Cut {
         /// The underlying error.
         cause: String,

@@ -167,7 +167,7 @@ impl<'a> Metadata<'a> {
             .pointer(pointer)
             .and_then(Value::as_str)
             .map(str::to_owned);
-        text.ok_or_else(|| self.wrong(&path, "another shape"))
+        text.ok_or_else(|| self.wrong(&path, "unexpected format"))
     }
 
     /// Fetches the raw value at `path`; `None` if it does not exist.
@@ -201,7 +201,7 @@ impl<'a> Metadata<'a> {
         let reply = self.ask(path).await?;
         let body = reply.map(|reply| reply.body).unwrap_or_default();
         // Discard the parse error, because it could quote credentials.
-        serde_json::from_slice(&body).map_err(|_shape| self.wrong(path, "another shape"))
+        serde_json::from_slice(&body).map_err(|_shape| self.wrong(path, "unexpected format"))
     }
 
     async fn ask(&self, path: &str) -> Result<Option<Reply>, ResolveError> {
@@ -223,7 +223,7 @@ impl<'a> Metadata<'a> {
         let reply = reply.map_err(|error| explain(error, self.cloud))?;
         let is_google = reply.header("metadata-flavor") == Some("Google");
         if self.cloud == Cloud::Google && !is_google {
-            return Err(self.wrong(path, "not that of Google's service"));
+            return Err(self.wrong(path, "not from Google's metadata service"));
         }
         if reply.status == 404 {
             return Ok(None);

@@ -34,13 +34,16 @@ const ABOUT: About = About {
 const KEYS: &[Key] = &[
     Key::optional("domain", "domain; default: `local`").checked(check_name),
     Key::filled("service", "name of the service, such as `_consul._tcp`").checked(check_name),
-    Key::optional("timeout", "the longest wait for answers; default: `5s`")
-        .checked(|text| time::duration(text).map(drop)),
+    Key::optional(
+        "timeout",
+        "maximum time to wait for responses; default: `5s`",
+    )
+    .checked(|text| time::duration(text).map(drop)),
     Key::optional("v4", "`false` leaves IPv4 addresses out").choices(BOOLEANS),
     Key::optional("v6", "`false` leaves IPv6 addresses out").choices(BOOLEANS),
 ];
 
-const OPERATION: &str = "ask the link";
+const OPERATION: &str = "query the local network";
 
 /// Interval between queries, the minimum that RFC 6762, section 5.2 allows.
 const ROUND: Duration = Duration::from_secs(1);
@@ -74,7 +77,7 @@ impl Provider for Mdns {
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         match (is_off(query, "v4"), is_off(query, "v6")) {
-            (true, true) => Err(query.refusal("v6", "and `v4` leave every address out")),
+            (true, true) => Err(query.refusal("v6", "and `v4` cannot both be false")),
             _ => Ok(()),
         }
     }
@@ -129,7 +132,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     if records.is_empty() {
         // Silence does not prove that there are no instances, so fail instead of returning none.
         let error = error(Kind::Answer).with("service", &text);
-        return Err(error.with("reply", "nobody on this link answers for it"));
+        return Err(error.with("reply", "no host on the local network responded"));
     }
     seen.instances.extend(records.instances());
     Ok(())
@@ -142,6 +145,8 @@ fn is_off(query: &Query, key: &str) -> bool {
 fn check_name(text: &str) -> Result<(), String> {
     match Name::from_utf8(text) {
         Ok(_name) => Ok(()),
-        Err(_no_name) => Err(format!("is a name such as `_consul._tcp`, not `{text}`")),
+        Err(_no_name) => Err(format!(
+            "must be a name such as `_consul._tcp`, not `{text}`"
+        )),
     }
 }

@@ -99,7 +99,7 @@ async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientF
         Err(_elapsed) => {
             let error = call.rest.error(Kind::Timeout, call.operation);
             return Err(without_pause(
-                error.with("time of one try", &format!("{time:?}")),
+                error.with("timeout per attempt", &format!("{time:?}")),
             ));
         }
         Ok(Err((error, true))) => return Err(without_pause(error)),

@@ -153,7 +153,7 @@ impl<'r> Call<'r> {
         } else {
             serde_json::from_slice(&reply.body)
         };
-        parsed.map_err(|error| wrong(&format!("another shape: {error}")))
+        parsed.map_err(|error| wrong(&format!("unexpected format: {error}")))
     }
 
     /// Sends the call, and returns a successful response.

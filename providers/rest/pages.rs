@@ -34,7 +34,7 @@ impl<'r> Pages<'r> {
     pub fn turn(&mut self, cursor: &str) -> Result<(), ResolveError> {
         let error = || self.rest.error(Kind::Answer, self.operation);
         if !self.seen.insert(cursor.to_owned()) {
-            return Err(error().with("reply", "a page names one before it as the next"));
+            return Err(error().with("reply", "the pagination loops back to an earlier page"));
         }
         // `seen` does not count the first page, which has no cursor; hence `>=`.
         let pages_max = self.rest.lookup().limits.pages;

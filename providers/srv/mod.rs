@@ -76,7 +76,10 @@ impl Provider for Services {
             })
         };
         if has("name") && (has("service") || has("domain") || has("proto")) {
-            return wrong("name", "takes the place of `service`, `proto` and `domain`");
+            return wrong(
+                "name",
+                "cannot be combined with `service`, `proto` and `domain`",
+            );
         }
         if !has("name") && !has("service") {
             return missing("service");
@@ -87,7 +90,7 @@ impl Provider for Services {
         if is_names(query) && (has("addr") || has("network") || has("type")) {
             return wrong(
                 "targets",
-                "is `addresses` where `addr`, `network` or `type` choose",
+                "must be `addresses` if `addr`, `network` or `type` is set",
             );
         }
         Ok(())
@@ -195,7 +198,7 @@ fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
         _ => {
             let error = lookup.error(Kind::Answer, CALL);
             let error = error.with("target", host);
-            Err(error.with("reply", "the target is no host name"))
+            Err(error.with("reply", "the target is not a host name"))
         }
     }
 }
@@ -264,12 +267,12 @@ fn check_name(text: &str) -> Result<(), String> {
     if place::is_name(text.strip_suffix('.').unwrap_or(text)) {
         return Ok(());
     }
-    Err(format!("is a host name, not `{text}`"))
+    Err(format!("must be a host name, not `{text}`"))
 }
 
 fn check_label(text: &str) -> Result<(), String> {
     if place::is_name(text) && !text.contains('.') {
         return Ok(());
     }
-    Err(format!("is one label of a name, not `{text}`"))
+    Err(format!("must be a single DNS label, not `{text}`"))
 }

@@ -181,7 +181,7 @@ async fn an_absent_service_is_an_error_and_an_unknown_one_another() {
         (
             broken,
             Kind::Unavailable,
-            "the name servers do not say",
+            "the name servers failed or did not respond",
             false,
         ),
     ];

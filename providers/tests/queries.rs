@@ -12,11 +12,11 @@ fn a_query_is_checked_when_it_is_parsed() {
         ("provider=\"\"", "no `provider=` in the query"),
         (
             "provider=scriptde tag_key=a",
-            "unknown provider `scriptde`; is `scripted` meant?",
+            "unknown provider `scriptde`; did you mean `scripted`?",
         ),
         (
             "provider=scripted tag_kye=a",
-            "scripted takes no key `tag_kye`; is `tag_key` meant?",
+            "scripted takes no key `tag_kye`; did you mean `tag_key`?",
         ),
         (
             "provider=scripted x_y_z=a",
@@ -44,15 +44,15 @@ fn another_name_of_a_provider_or_a_key_leads_to_its_own() {
     for (text, wanted) in [
         (
             "provider=do",
-            "unknown provider `do`; is `digitalocean` meant?",
+            "unknown provider `do`; did you mean `digitalocean`?",
         ),
         (
             "provider=kubernetes",
-            "unknown provider `kubernetes`; is `k8s` meant?",
+            "unknown provider `kubernetes`; did you mean `k8s`?",
         ),
         (
             "provider=digitalocean tag_name=x api_token=hush addr_type=public_v4",
-            "digitalocean takes no key `addr_type`; is `addr` meant?",
+            "digitalocean takes no key `addr_type`; did you mean `addr`?",
         ),
     ] {
         assert_eq!(meant(text), wanted, "{text}");
@@ -244,7 +244,7 @@ fn an_error_names_the_key_that_is_wrong_and_no_part_of_a_secret() {
     let rows = [
         (
             "provider=http url=http://h/ bearer_tokn=x",
-            "`bearer_tokn`; is `bearer_token` meant?",
+            "`bearer_tokn`; did you mean `bearer_token`?",
         ),
         (
             "provider=http url=http://h/ bearer_token=x bearer_tokn=y",
@@ -260,11 +260,11 @@ fn an_error_names_the_key_that_is_wrong_and_no_part_of_a_secret() {
         ),
         (
             "provider=exec command=/bin/false environment=\"TOKEN=S3CRET\"",
-            "exec: `environment` has `TOKEN=****`, which is no name of a variable",
+            "exec: `environment` has `TOKEN=****`, which is not a variable name",
         ),
         (
             "provider=http url=http://u:p@h/x?token=S3CRET",
-            "unexpected `=` behind `url`",
+            "unexpected `=` after `url`",
         ),
     ];
     for (text, wanted) in rows {

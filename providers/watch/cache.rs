@@ -26,7 +26,7 @@ const VERSION: u32 = 1;
 
 /// An answer could not be stored.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("keeping the last answer in {}", path.display())]
+#[error("caching the last answer in {}", path.display())]
 pub struct CacheError {
     path: PathBuf,
     source: Arc<io::Error>,

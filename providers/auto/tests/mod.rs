@@ -45,19 +45,16 @@ async fn a_machine_in_no_cloud_is_told_so_and_sends_no_packet() {
     let error = ask("", &network, &files).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Query);
     let text = error.to_string();
-    let cause = "this machine shows no cloud (sys_vendor \"QEMU\", product_name \"Standard PC (Q35 + ICH9, 2009)\")";
+    let cause = "no cloud was detected on this machine (sys_vendor \"QEMU\", product_name \"Standard PC (Q35 + ICH9, 2009)\")";
     assert!(text.contains(cause), "{text}");
-    assert!(
-        text.contains("cloud-init takes it for: openstack"),
-        "{text}"
-    );
+    assert!(text.contains("cloud-init reports: openstack"), "{text}");
     assert_eq!(network.asked(), [""; 0]);
 }
 
 #[tokio::test]
 async fn where_there_are_no_groups_the_error_says_what_to_write_and_nobody_is_asked() {
     let rows = [
-        ("Hetzner", "label the servers so"),
+        ("Hetzner", "label the servers to match"),
         ("Linode", "`role:server`"),
         ("Scaleway", "`role:server`"),
         ("Vultr", "`role:server`"),

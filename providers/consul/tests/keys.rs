@@ -79,7 +79,7 @@ async fn a_socket_of_the_environment_is_refused_and_named() {
         .with_variables(&[("CONSUL_HTTP_ADDR", "unix:///run/consul.sock")]);
     let error = ask(&tape, "").await.unwrap_err();
     assert!(
-        error.to_string().contains("a Unix socket is not asked"),
+        error.to_string().contains("Unix sockets are not supported"),
         "{error}"
     );
 }

@@ -47,13 +47,13 @@ pub enum DnsError {
         host: String,
     },
     /// The name exists, but has no address or no record of the requested type.
-    #[error("no address or other such record for `{host}`")]
+    #[error("no record of the requested type for `{host}`")]
     NoAddress {
         /// The name.
         host: String,
     },
     /// The name servers could not be asked, or failed.
-    #[error("name servers, asked for `{host}`")]
+    #[error("querying the name servers for `{host}`")]
     Unavailable {
         /// The name.
         host: String,
