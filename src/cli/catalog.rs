@@ -17,7 +17,6 @@ const NO_SERVICES: &str = "No services match the given query - try expanding you
 /// How many characters of an id are shown.
 const ID_SHOWN: usize = 8;
 
-/// Show the catalogue
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Catalog {
     Datacenters(Datacenters),
@@ -125,7 +124,6 @@ struct NodeService {
 }
 
 impl Catalog {
-    /// Runs the subcommand.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Datacenters(all) => all.run(world).await,
@@ -145,9 +143,7 @@ impl Datacenters {
         if self.format.is_json() {
             return print_json(&names, world);
         }
-        for name in names {
-            world.out.line(name);
-        }
+        world.out.lines(names);
         Ok(())
     }
 }
@@ -157,11 +153,8 @@ impl Nodes {
         let client = self.agent.client(&world.env)?;
         let meta = with_colons(&self.node_meta);
         let mut params = self.read.params();
-        let given = [("filter", &self.filter), ("near", &self.near)];
-        let given = given
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value.as_deref()?)));
-        params.extend(given);
+        params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
+        params.extend(self.near.as_deref().map(|node| ("near", node)));
         params.extend(meta.iter().map(|pair| ("node-meta", pair.as_str())));
         let got = match &self.service {
             Some(name) => client.get("/v1/catalog/service/", name, &params).await,
@@ -176,15 +169,13 @@ impl Nodes {
             world.out.problem(NO_NODES);
             return Ok(());
         }
-        let mut heads = vec!["Node", "ID", "Address"];
-        heads.extend(if self.detailed {
-            ["DC", "TaggedAddresses", "Meta"].iter()
-        } else {
-            ["DC"].iter()
-        });
+        let mut heads = vec!["Node", "ID", "Address", "DC"];
+        if self.detailed {
+            heads.extend(["TaggedAddresses", "Meta"]);
+        }
         let mut rows = vec![heads.into_iter().map(str::to_owned).collect()];
         rows.extend(nodes.into_iter().map(|node| self.row(node)));
-        world.out.line(columns(&rows).join("\n"));
+        world.out.lines(columns(&rows));
         Ok(())
     }
 

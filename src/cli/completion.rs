@@ -62,9 +62,7 @@ pub(super) fn answer_shell(root: &Command, world: &mut World) -> bool {
     };
     let point = world.env.get(POINT).and_then(|point| point.parse().ok());
     let line: String = line.chars().take(point.unwrap_or(usize::MAX)).collect();
-    for candidate in candidates(root, &line) {
-        world.out.line(candidate);
-    }
+    world.out.lines(candidates(root, &line));
     true
 }
 

@@ -8,6 +8,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use clap::builder::{StringValueParser, TypedValueParser as _};
+
 use super::Failure;
 use crate::config::parse_switch;
 use crate::http::{Access, Client, Token};
@@ -41,7 +43,7 @@ pub(super) struct AgentOptions {
     #[arg(
         long,
         value_name = "TOKEN",
-        value_parser = read_token,
+        value_parser = StringValueParser::new().map(Token::new),
         help = "Token to send with each request [env: QUORATE_HTTP_TOKEN, CONSUL_HTTP_TOKEN]"
     )]
     token: Option<Token>,
@@ -198,15 +200,6 @@ fn only_default(name: &str) -> Result<String, &'static str> {
         "" | "default" => Ok(name.to_owned()),
         _ => Err("namespaces and partitions belong to Consul Enterprise; remove the flag"),
     }
-}
-
-/// Never fails. clap requires this signature.
-#[expect(
-    clippy::unnecessary_wraps,
-    reason = "clap takes value parsers that return a result"
-)]
-fn read_token(text: &str) -> Result<Token, std::convert::Infallible> {
-    Ok(Token::new(text.to_owned()))
 }
 
 fn token_in(path: &Path) -> Result<Token, String> {

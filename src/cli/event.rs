@@ -58,16 +58,10 @@ impl Event {
             _ => return Err(Failure::misuse("Too many command line arguments.")),
         };
         let client = self.agent.client(&world.env)?;
-        let filters = [
-            ("node", &self.node),
-            ("service", &self.service),
-            ("tag", &self.tag),
-        ];
-        let filters = filters
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value.as_deref()?)));
         let mut params = self.server.params();
-        params.extend(filters);
+        params.extend(self.node.as_deref().map(|pattern| ("node", pattern)));
+        params.extend(self.service.as_deref().map(|pattern| ("service", pattern)));
+        params.extend(self.tag.as_deref().map(|pattern| ("tag", pattern)));
         let fired = client
             .put("/v1/event/fire/", &self.name, &params, payload.into())
             .await;

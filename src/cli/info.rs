@@ -8,9 +8,10 @@ use super::connect::AgentOptions;
 use super::format::{Format, print_json};
 use super::live::{Frame, watch};
 use super::screen::Part;
-use super::{Failure, World, why};
+use super::{DONE, Failure, NOT_READY, World, why};
 use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WhyJson};
 
+const SELF: &str = "/v1/agent/self";
 /// The endpoint that reports why an agent is not ready.
 const WHY: &str = "/v1/agent/why";
 
@@ -75,52 +76,51 @@ pub(super) struct Info {
 }
 
 impl Info {
-    /// Queries the agent and prints its state. Returns false if `-why` was given without `-watch`,
-    /// and the agent is not ready.
-    pub(super) async fn run(self, world: &mut World) -> Result<bool, Failure> {
+    /// Queries the agent and prints its state. Returns the exit code.
+    pub(super) async fn run(self, world: &mut World) -> Result<u8, Failure> {
         let client = self.agent.client(&world.env)?;
         let is_drawn = world.out.is_terminal();
         if self.watch {
             let frame = async || self.frame(&client, is_drawn).await;
-            return watch(world, frame).await.map(|()| true);
+            return watch(world, frame).await.map(|()| DONE);
         }
-        let (lines, is_ready) = if self.why {
+        if !self.why {
+            let SelfJson { stats, .. } = fetch(&client, SELF).await?;
             if self.format.is_json() {
-                let why: DetailedWhyJson =
-                    fetch(&client, WHY).await.map_err(|error| failure(&error))?;
-                return print_json(&why, world).map(|()| why.ready);
+                print_json(&stats, world)?;
+            } else {
+                world.out.lines(values(&stats));
             }
-            let why = fetch_why(&client).await?;
-            (why::lines(&why), why.ready)
+            return Ok(DONE);
+        }
+        let is_ready = if self.format.is_json() {
+            let why: DetailedWhyJson = fetch(&client, WHY).await?;
+            print_json(&why, world)?;
+            why.ready
         } else {
-            let stats = fetch_self(&client).await?.stats;
-            if self.format.is_json() {
-                return print_json(&stats, world).map(|()| true);
-            }
-            (values(&stats), true)
+            let why: WhyJson = fetch(&client, WHY).await?;
+            world.out.lines(why::lines(&why));
+            why.ready
         };
-        for line in lines {
-            world.out.line(line);
-        }
-        Ok(is_ready)
+        Ok(if is_ready { DONE } else { NOT_READY })
     }
 
     /// The current state for `-watch`.
     async fn frame(&self, client: &Client, is_drawn: bool) -> Result<Frame, Failure> {
         if self.why {
-            let why = fetch_why(client).await?;
+            let why: WhyJson = fetch(client, WHY).await?;
             return Ok(Frame {
                 lines: BTreeMap::from([("why".to_owned(), why::headline(&why))]),
                 parts: vec![text(why::lines(&why))],
             });
         }
-        let stats = fetch_self(client).await?.stats;
+        let SelfJson { stats, .. } = fetch(client, SELF).await?;
         if !is_drawn {
             let lines = states(&stats);
             let parts = Vec::new();
             return Ok(Frame { parts, lines });
         }
-        let headline = match fetch(client, WHY).await {
+        let headline = match client.get(WHY, "", &[]).await.and_then(|got| got.json()) {
             Ok(why) => vec![why::headline(&why)],
             // Consul's agents do not have this endpoint, but everything else works with them.
             Err(ClientError::Status { .. }) => Vec::new(),
@@ -132,15 +132,6 @@ impl Info {
     }
 }
 
-async fn fetch_why(client: &Client) -> Result<WhyJson, Failure> {
-    fetch(client, WHY).await.map_err(|error| failure(&error))
-}
-
-async fn fetch_self(client: &Client) -> Result<SelfJson, Failure> {
-    let asked = fetch(client, "/v1/agent/self").await;
-    asked.map_err(|error| failure(&error))
-}
-
 fn failure(error: &ClientError) -> Failure {
     Failure::new(format!("Error querying agent: {error}"))
 }
@@ -150,8 +141,9 @@ const fn text(lines: Vec<String>) -> Part {
     Part::Text { lines, indent }
 }
 
-async fn fetch<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, ClientError> {
-    client.get(path, "", &[]).await?.json()
+async fn fetch<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Failure> {
+    let decoded = client.get(path, "", &[]).await.and_then(|got| got.json());
+    decoded.map_err(|error| failure(&error))
 }
 
 /// Groups and values, both sorted by name.

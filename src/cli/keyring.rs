@@ -1,6 +1,5 @@
 //! `keyring`: lists and rotates the gossip keys of all members.
 
-use std::convert::Infallible;
 use std::fmt;
 
 use reqwest::Method;
@@ -58,11 +57,9 @@ pub(super) struct Keyring {
 #[derive(Clone)]
 struct Secret(String);
 
-impl std::str::FromStr for Secret {
-    type Err = Infallible;
-
-    fn from_str(text: &str) -> Result<Self, Infallible> {
-        Ok(Self(text.to_owned()))
+impl From<String> for Secret {
+    fn from(text: String) -> Self {
+        Self(text)
     }
 }
 

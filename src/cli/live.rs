@@ -62,9 +62,7 @@ fn show(world: &mut World, before: Option<&Frame>, now: &Frame) {
     } else {
         let empty = BTreeMap::new();
         let old = before.map_or(&empty, |frame| &frame.lines);
-        for line in changes(old, &now.lines) {
-            world.out.line(line);
-        }
+        world.out.lines(changes(old, &now.lines));
     }
     world.out.flush();
 }

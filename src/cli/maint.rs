@@ -63,20 +63,18 @@ impl Maint {
             params.push(("reason", &self.reason));
         }
         let state = if self.enable { "enabled" } else { "disabled" };
-        let (changed, text) = match &self.service {
+        let (path, text) = match &self.service {
             Some(id) => (
-                client
-                    .put("/v1/agent/service/maintenance/", id, &params, Bytes::new())
-                    .await,
+                "/v1/agent/service/maintenance/",
                 format!("Service maintenance is now {state} for {id:?}"),
             ),
             None => (
-                client
-                    .put("/v1/agent/maintenance", "", &params, Bytes::new())
-                    .await,
+                "/v1/agent/maintenance",
                 format!("Node maintenance is now {state}"),
             ),
         };
+        let id = self.service.as_deref().unwrap_or_default();
+        let changed = client.put(path, id, &params, Bytes::new()).await;
         changed.map_err(|error| {
             let verb = if self.enable { "enabling" } else { "disabling" };
             Failure::new(format!("Error {verb} maintenance: {error}"))

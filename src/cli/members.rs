@@ -9,7 +9,7 @@ use super::format::{Format, print_json};
 use super::live::{Frame, watch};
 use super::screen::Part;
 use super::table::columns;
-use super::{Failure, World};
+use super::{DONE, Failure, NOTHING, World};
 use crate::http::{Client, MemberJson};
 
 /// The names of the member statuses, indexed by the API's numeric status code.
@@ -57,26 +57,22 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Queries the agent and prints a table. Returns false if no member matches.
-    pub(super) async fn run(self, world: &mut World) -> Result<bool, Failure> {
+    /// Queries the agent and prints a table. Returns the exit code.
+    pub(super) async fn run(self, world: &mut World) -> Result<u8, Failure> {
         let status = Regex::new(&self.status)
             .map_err(Failure::context("Failed to compile status regexp"))?;
         let client = self.agent.client(&world.env)?;
         if self.watch {
             let frame = async || self.frame(&client, &status).await;
-            return watch(world, frame).await.map(|()| true);
+            return watch(world, frame).await.map(|()| DONE);
         }
         let members = self.fetch(&client, &status).await?;
         if self.format.is_json() {
-            return print_json(&members, world).map(|()| !members.is_empty());
+            print_json(&members, world)?;
+        } else if !members.is_empty() {
+            world.out.lines(columns(&self.rows(&members)));
         }
-        if members.is_empty() {
-            return Ok(false);
-        }
-        for line in columns(&self.rows(&members)) {
-            world.out.line(line);
-        }
-        Ok(true)
+        Ok(if members.is_empty() { NOTHING } else { DONE })
     }
 
     /// The matching members, sorted for display.

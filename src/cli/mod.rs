@@ -259,20 +259,8 @@ impl Command {
     #[expect(clippy::cognitive_complexity, reason = "one arm for each command")]
     async fn run(self, as_consul: bool, world: &mut World) -> Result<u8, Failure> {
         let done = match self {
-            Self::Members(members) => {
-                return Ok(if members.run(world).await? {
-                    DONE
-                } else {
-                    NOTHING
-                });
-            }
-            Self::Info(info) => {
-                return Ok(if info.run(world).await? {
-                    DONE
-                } else {
-                    NOT_READY
-                });
-            }
+            Self::Members(members) => return members.run(world).await,
+            Self::Info(info) => return info.run(world).await,
             Self::Discover(discover) => return discover.run(world).await,
             Self::Lock(lock) => return lock.run(world).await,
             Self::Catalog(catalog) => catalog.run(world).await,

@@ -89,6 +89,12 @@ impl Out {
         self.raw_line(sanitize(line.as_ref()));
     }
 
+    pub(super) fn lines(&mut self, lines: Vec<String>) {
+        for line in lines {
+            self.line(line);
+        }
+    }
+
     /// Prints bytes on standard output without sanitizing them, followed by a newline.
     pub(super) fn raw_line(&mut self, bytes: impl AsRef<[u8]>) {
         self.raw(bytes);
@@ -135,24 +141,12 @@ fn has_no_reader() -> bool {
 
 /// Replaces terminal control characters with U+FFFD, except line ends and tabs.
 pub(super) fn sanitize(text: &str) -> String {
-    let one = |c: char| match c {
-        '\n' | '\t' => c,
-        c if is_plain(c) => c,
-        _ => char::REPLACEMENT_CHARACTER,
-    };
-    text.chars().map(one).collect()
+    text.replace(|c| !is_plain(c) && c != '\n' && c != '\t', "\u{fffd}")
 }
 
 /// Like [`sanitize`], and also replaces line ends.
 pub(super) fn sanitize_line(text: &str) -> String {
-    let one = |c: char| {
-        if is_plain(c) {
-            c
-        } else {
-            char::REPLACEMENT_CHARACTER
-        }
-    };
-    text.chars().map(one).collect()
+    text.replace(|c| !is_plain(c), "\u{fffd}")
 }
 
 #[cfg(test)]

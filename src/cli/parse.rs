@@ -23,6 +23,10 @@ pub(super) struct EarlyExit {
 }
 
 impl EarlyExit {
+    const fn new(text: String, code: u8) -> Self {
+        Self { text, code }
+    }
+
     /// Prints requested help on standard output, and errors on standard error. Returns the exit
     /// code.
     pub(super) fn print(self, world: &mut World) -> u8 {
@@ -51,16 +55,10 @@ pub(super) fn parse(
         .is_some_and(|word| AUTOCOMPLETE.iter().any(|name| word == name))
     {
         let text = "No file was changed; `quorate completion -h` shows how to set up completion.";
-        return Err(EarlyExit {
-            text: text.to_owned(),
-            code: DONE,
-        });
+        return Err(EarlyExit::new(text.to_owned(), DONE));
     }
     if let Some(text) = absent::explain(&words) {
-        return Err(EarlyExit {
-            text,
-            code: NO_COMMAND,
-        });
+        return Err(EarlyExit::new(text, NO_COMMAND));
     }
     let names = names(command, &words);
     let wrong = if names.is_empty() { NO_COMMAND } else { FAILED };
@@ -82,10 +80,7 @@ pub(super) fn parse(
         {
             lines.extend(agent::invalid_values(matches));
         }
-        return Err(EarlyExit {
-            text: lines.join("\n"),
-            code: wrong,
-        });
+        return Err(EarlyExit::new(lines.join("\n"), wrong));
     }
     command
         .try_get_matches_from_mut(words)

@@ -22,7 +22,6 @@ const CUT: &str = "...";
 pub(super) enum Part {
     /// Lines that are wrapped if too wide, so that no text is lost. Continuation rows are indented.
     Text {
-        /// The lines.
         lines: Vec<String>,
         /// The indentation in columns, at most half of the width.
         indent: usize,

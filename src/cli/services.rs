@@ -12,7 +12,6 @@ use super::{Failure, World};
 use crate::config;
 use crate::types::Loose;
 
-/// Register and deregister services with the agent
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Services {
     Register(Register),
@@ -94,7 +93,6 @@ pub(super) struct Deregister {
 }
 
 impl Services {
-    /// Runs the subcommand.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Register(register) => register.run(world).await,

@@ -30,8 +30,7 @@ impl Validate {
             return Err(Failure::new(config::ConfigError::NoFiles.to_string()));
         }
         let checked = config::load_files(&self.paths, self.format.as_deref(), check_query);
-        let warnings = checked
-            .map_err(|errors| Failure::new(format!("Config validation failed: {errors}")))?;
+        let warnings = checked.map_err(Failure::context("Config validation failed"))?;
         for warning in warnings {
             world.out.problem(warning);
         }

@@ -176,14 +176,11 @@ impl Watch {
             }
             child.wait().await
         };
-        match ended.await {
-            Ok(status) if status.success() => {}
-            Ok(status) => world
-                .out
-                .problem(format!("Error executing handler: {status}")),
-            Err(error) => world
-                .out
-                .problem(format!("Error executing handler: {error}")),
-        }
+        let why = match ended.await {
+            Ok(status) if status.success() => return,
+            Ok(status) => status.to_string(),
+            Err(error) => error.to_string(),
+        };
+        world.out.problem(format!("Error executing handler: {why}"));
     }
 }

@@ -253,20 +253,19 @@ impl Config {
 
     /// All addresses of the API, those without TLS first; empty if it is off.
     pub fn api_ports(&self) -> Vec<ApiPort> {
-        let at = |addrs: &[ApiAddress], port: Option<u16>, is_tls| {
-            let listen = |port| {
-                let addrs = addrs.iter().map(move |addr| match addr {
-                    ApiAddress::Ip(addr) => ApiPlace::Tcp(SocketAddr::new(*addr, port)),
-                    ApiAddress::Socket(path) => ApiPlace::Socket(path.clone()),
-                });
-                addrs.map(move |place| ApiPort { place, is_tls })
-            };
-            port.into_iter().flat_map(listen).collect::<Vec<_>>()
-        };
         let has_certificate = self.tls_of_https().cert_file.is_some();
-        let mut ports = at(&self.api_addrs(false), self.ports.http, false);
         let https_port = self.https_port.filter(|_| has_certificate);
-        ports.extend(at(&self.api_addrs(true), https_port, true));
+        let mut ports = Vec::new();
+        for (port, is_tls) in [(self.ports.http, false), (https_port, true)] {
+            let Some(port) = port else { continue };
+            for addr in self.api_addrs(is_tls) {
+                let place = match addr {
+                    ApiAddress::Ip(addr) => ApiPlace::Tcp(SocketAddr::new(addr, port)),
+                    ApiAddress::Socket(path) => ApiPlace::Socket(path),
+                };
+                ports.push(ApiPort { place, is_tls });
+            }
+        }
         ports
     }
 

@@ -108,9 +108,7 @@ fn cut_pair(pair: &str) -> Value {
 }
 
 fn one_pair(name: String, value: String) -> Value {
-    let mut dict = Dict::new();
-    dict.insert(name, Value::from(value));
-    Value::from(dict)
+    Dict::from([(name, Value::from(value))]).into()
 }
 
 fn shape(tree: &Tree, place: &Place) -> ShapeError {

@@ -6,7 +6,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::{IfAddr, get_if_addrs};
 use nix::ifaddrs::getifaddrs;
-use nix::net::if_::InterfaceFlags;
 use ring::digest::{SHA512, digest};
 
 use super::template::{self, Flags, Interface, is_in};
@@ -51,7 +50,7 @@ impl Machine {
             name: "eth0".to_owned(),
             addr,
             bits: 8,
-            flags: Flags::UP,
+            flags: Flags::IFF_UP,
             is_default: true,
         };
         Self {
@@ -107,7 +106,7 @@ impl Machine {
             "127.0.0.0/8",
         ];
         // As in Consul, the loopback interface counts only on a machine without another address.
-        let is_outer = |one: &Interface| !one.flags.has(Flags::LOOPBACK);
+        let is_outer = |one: &Interface| !one.flags.contains(Flags::IFF_LOOPBACK);
         let is_isolated = self.addrs(is_outer).is_empty();
         let within = |ranges: &[&str]| {
             self.addrs(|one| (is_isolated || is_outer(one)) && is_in(one.addr, ranges))
@@ -130,7 +129,7 @@ impl Machine {
         let up = self
             .interfaces
             .iter()
-            .filter(|one| one.flags.has(Flags::UP));
+            .filter(|one| one.flags.contains(Flags::IFF_UP));
         let mut found: Vec<IpAddr> = up
             .filter(|one| is_wanted(one))
             .map(|one| one.addr)
@@ -145,15 +144,13 @@ impl Machine {
 /// table. Its columns include the interface (1st), the metric (7th), and the destination (2nd) and
 /// netmask (8th) in hexadecimal.
 fn default_interface(routes: &str) -> Option<&str> {
-    let route = |line: &'_ str| -> Option<(u32, usize)> {
+    let defaults = routes.lines().filter_map(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
         let is_default = columns.get(1) == Some(&"00000000") && columns.get(7) == Some(&"00000000");
-        let metric = columns.get(6)?.parse().ok()?;
-        is_default.then_some((metric, columns.first()?.len()))
-    };
-    let lines = routes.lines().filter_map(|line| Some((route(line)?, line)));
-    let ((_, name_len), line) = lines.min_by_key(|((metric, _), _)| *metric)?;
-    line.trim_start().get(..name_len)
+        let metric: u32 = columns.get(6)?.parse().ok()?;
+        is_default.then_some((metric, *columns.first()?))
+    });
+    Some(defaults.min_by_key(|(metric, _)| *metric)?.1)
 }
 
 fn interface(
@@ -167,7 +164,7 @@ fn interface(
     };
     Interface {
         is_default: default == Some(one.name.as_str()),
-        flags: flags.get(&one.name).copied().unwrap_or(Flags::UP),
+        flags: flags.get(&one.name).copied().unwrap_or(Flags::IFF_UP),
         name: one.name,
         addr,
         bits: bits.into(),
@@ -177,19 +174,8 @@ fn interface(
 /// The flags of each interface. `/sys/class/net` is not used, because it may show another network
 /// namespace.
 fn flags() -> BTreeMap<String, Flags> {
-    const BITS: [(InterfaceFlags, Flags); 5] = [
-        (InterfaceFlags::IFF_UP, Flags::UP),
-        (InterfaceFlags::IFF_BROADCAST, Flags::BROADCAST),
-        (InterfaceFlags::IFF_LOOPBACK, Flags::LOOPBACK),
-        (InterfaceFlags::IFF_POINTOPOINT, Flags::POINT_TO_POINT),
-        (InterfaceFlags::IFF_MULTICAST, Flags::MULTICAST),
-    ];
-    let found = getifaddrs().into_iter().flatten().map(|one| {
-        let set = BITS.iter().filter(|(bit, _)| one.flags.contains(*bit));
-        let flags = set.fold(Flags::default(), |all, (_, flag)| all.with(*flag));
-        (one.interface_name, flags)
-    });
-    found.collect()
+    let found = getifaddrs().into_iter().flatten();
+    found.map(|one| (one.interface_name, one.flags)).collect()
 }
 
 /// The node id that Consul derives from this machine's id; `None` if the machine has none.
@@ -250,7 +236,7 @@ ens5	00000000	0102000A	0003	0	0	100	00000000	0	0	0
         let mut found = machine.interfaces.iter();
         let found = found.find(|one| one.addr == loopback).unwrap();
         assert_eq!(found.bits, 8);
-        assert!(found.flags.has(Flags::LOOPBACK));
+        assert!(found.flags.contains(Flags::IFF_LOOPBACK));
         let mut alone = Machine {
             interfaces: vec![found.clone()],
             ..Machine::any()

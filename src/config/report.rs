@@ -12,7 +12,6 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Adds an error.
     pub(super) fn error(&mut self, error: ConfigError) {
         self.errors.push(error);
     }
@@ -21,19 +20,18 @@ impl Report {
     /// seem missing or contradictory because a file was unreadable or a name was misspelt. `found`
     /// is the number of errors that were reported before the values were validated.
     pub(super) fn drop_consequences(&mut self, found: usize) {
-        let checked = self.errors.split_off(found.min(self.errors.len()));
+        let mut checked = self.errors.split_off(found.min(self.errors.len()));
         let is_partial = self.errors.iter().any(ConfigError::hides_settings);
         let is_meant = |key: &str| {
             let mut unknown = self.errors.iter().filter_map(ConfigError::meant);
             unknown.any(|meant| meant == key)
         };
-        let (kept, _consequences): (Vec<_>, Vec<_>) =
-            checked.into_iter().partition(|error| match error {
-                ConfigError::Missing { key, .. } => !is_partial && !is_meant(key),
-                ConfigError::Conflict { .. } | ConfigError::Address { .. } => !is_partial,
-                _ => true,
-            });
-        self.errors.extend(kept);
+        checked.retain(|error| match error {
+            ConfigError::Missing { key, .. } => !is_partial && !is_meant(key),
+            ConfigError::Conflict { .. } | ConfigError::Address { .. } => !is_partial,
+            _ => true,
+        });
+        self.errors.extend(checked);
     }
 
     /// Whether the value of a setting was refused.
@@ -42,7 +40,6 @@ impl Report {
         errors.any(|error| matches!(error, ConfigError::Value { key, .. } if *key == setting))
     }
 
-    /// Adds a warning.
     pub(super) fn warn(&mut self, text: impl Into<String>) {
         self.warnings.push(text.into());
     }

@@ -28,15 +28,11 @@ pub(super) type Fields = Vec<(&'static str, Value)>;
 /// One event, ready to be written.
 #[derive(Debug, Clone)]
 pub(super) struct Line<'a> {
-    /// The timestamp.
     pub(super) time: SystemTime,
-    /// The severity.
     pub(super) level: Level,
     /// `tracing`'s target: a logger's name, or a module path.
     pub(super) target: &'a str,
-    /// The message.
     pub(super) message: String,
-    /// The structured fields.
     pub(super) fields: Fields,
 }
 

@@ -61,9 +61,8 @@ impl Facility {
 
     /// Looks up a facility by name, ignoring case.
     pub fn from_word(word: &str) -> Option<Self> {
-        let mut known = FACILITIES.iter();
+        let mut known = FACILITIES.into_iter();
         let (name, number) = known.find(|(name, _)| name.eq_ignore_ascii_case(word))?;
-        let (name, number) = (*name, *number);
         Some(Self { name, number })
     }
 }

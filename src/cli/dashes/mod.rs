@@ -27,30 +27,17 @@ pub(super) enum FlagError {
     },
     /// A flag at the end that needs a value.
     #[error("flag needs an argument: -{name}")]
-    NoValue {
-        /// The flag.
-        name: String,
-    },
+    NoValue { name: String },
     /// A switch with a value other than true or false.
     #[error("invalid boolean value {value:?} for -{name}; take true or false")]
-    Switch {
-        /// The flag.
-        name: String,
-        /// The value.
-        value: String,
-    },
+    Switch { name: String, value: String },
     /// Three dashes, or no name before the `=`.
     #[error("bad flag syntax: {word}")]
-    Syntax {
-        /// The word.
-        word: String,
-    },
+    Syntax { word: String },
     /// A value that the flag does not accept.
     #[error("invalid value {value:?} for flag -{name}: {why}")]
     Value {
-        /// The flag.
         name: String,
-        /// The value.
         value: String,
         /// What is wrong, or what to write.
         why: String,

@@ -14,9 +14,7 @@ pub(super) fn list(world: &mut World) {
         ]
     };
     let rows: Vec<Vec<String>> = PROVIDERS.iter().map(row).collect();
-    for line in columns(&rows) {
-        world.out.line(line);
-    }
+    world.out.lines(columns(&rows));
 }
 
 /// Prints the documentation of a provider.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, redact};
+use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Host, Instance, redact};
 use serde_json::{Value, json};
 
 use super::lookups::{Finished, Lookups, Outcome};
@@ -103,19 +103,18 @@ fn shown(contact: &Contact, instance: Option<&Instance>, text: &str) -> Value {
 }
 
 fn gaps(all: &[Finished<'_>]) -> Vec<Value> {
-    let of = |(finished, answer)| {
-        let (finished, answer): (&Finished<'_>, &Answer) = (finished, answer);
-        let gap = |gap: &Gap| {
-            json!({
+    let mut gaps = Vec::new();
+    for (finished, answer) in answers(all) {
+        for gap in &answer.gaps {
+            gaps.push(json!({
                 "part": gap.part,
                 "kind": gap.error.kind().as_str(),
                 "error": chain(&gap.error),
                 "string": redact(finished.text),
-            })
-        };
-        answer.gaps.iter().map(gap).collect::<Vec<_>>()
-    };
-    answers(all).flat_map(of).collect()
+            }));
+        }
+    }
+    gaps
 }
 
 fn errors(all: &[Finished<'_>]) -> Vec<Value> {

@@ -2,7 +2,6 @@
 //! not delay the others.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -57,12 +56,6 @@ impl<'a> Lookups<'a> {
         Self { texts, io, limits }
     }
 
-    /// Whether there are several `provider=...` strings, so that each message has to name its
-    /// string.
-    pub(super) const fn are_several(&self) -> bool {
-        self.texts.len() > 1
-    }
-
     /// Starts all lookups. `on_result` gets each result as soon as it is available.
     pub(super) async fn run(&self, mut on_result: impl FnMut(Finished<'a>)) {
         let start = |(index, text): (usize, &'a String)| self.one(index, text);
@@ -72,23 +65,21 @@ impl<'a> Lookups<'a> {
         }
     }
 
-    fn one(&self, index: usize, text: &'a str) -> impl Future<Output = Finished<'a>> {
+    async fn one(&self, index: usize, text: &'a str) -> Finished<'a> {
         let notes = Notes::default();
-        let (io, limits) = (self.io.clone().with_notes(&notes), &self.limits);
-        async move {
-            let outcome = match Query::parse(text) {
-                Err(error) => Outcome::Refused(error),
-                Ok(query) => match resolve_within(&query, &io, limits).await {
-                    Err(error) => Outcome::Failed(error),
-                    Ok(answer) => Outcome::Answered(answer),
-                },
-            };
-            Finished {
-                index,
-                text,
-                outcome,
-                notes,
-            }
+        let io = self.io.clone().with_notes(&notes);
+        let outcome = match Query::parse(text) {
+            Err(error) => Outcome::Refused(error),
+            Ok(query) => match resolve_within(&query, &io, &self.limits).await {
+                Err(error) => Outcome::Failed(error),
+                Ok(answer) => Outcome::Answered(answer),
+            },
+        };
+        Finished {
+            index,
+            text,
+            outcome,
+            notes,
         }
     }
 
@@ -127,7 +118,7 @@ impl<'a> Lookups<'a> {
 
     /// Labels an output line with the position of its `provider=...` string, if several were given.
     fn named(&self, finished: &Finished<'_>, line: String) -> String {
-        if self.are_several() {
+        if self.texts.len() > 1 {
             format!("string {}: {line}", finished.index + 1)
         } else {
             line

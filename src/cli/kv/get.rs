@@ -105,9 +105,7 @@ impl Get {
         let separator = separator.filter(|(_, text)| !text.is_empty());
         let shape = [("keys", "")].into_iter().chain(separator);
         let keys: Option<Vec<String>> = self.fetch(client, prefix, shape).await?;
-        keys.unwrap_or_default()
-            .iter()
-            .for_each(|key| world.out.line(key));
+        world.out.lines(keys.unwrap_or_default());
         Ok(())
     }
 

@@ -12,23 +12,16 @@ use std::io::Read;
 use super::{Failure, World};
 use crate::http::{ClientError, Got};
 
-/// Read, write and delete keys
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Kv {
-    /// Read a key, or list all keys below a prefix
     Get(get::Get),
-    /// Write a key
     Put(put::Put),
-    /// Delete a key, or all keys below a prefix
     Delete(delete::Delete),
-    /// Print keys as JSON
     Export(transfer::Export),
-    /// Write exported keys
     Import(transfer::Import),
 }
 
 impl Kv {
-    /// Runs the subcommand.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Get(get) => get.run(world).await,

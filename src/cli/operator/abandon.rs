@@ -21,13 +21,12 @@ impl Abandon {
     /// Sends the request to one agent only. If other servers report the same stuck bootstrap, run
     /// the command for each of them.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let fail = |why: String| Failure::new(format!("Error abandoning the founding: {why}"));
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/bootstrap/abandon";
         let asked = client.put(path, "", &[], Bytes::new()).await;
         let abandoned: AbandonedJson = asked
             .and_then(|got| got.json())
-            .map_err(|error| fail(error.to_string()))?;
+            .map_err(Failure::context("Error abandoning the founding"))?;
         let AbandonedJson {
             cluster,
             others,

@@ -1,13 +1,11 @@
 //! `operator autopilot`: autopilot's settings and server health.
 
-use bytes::Bytes;
-
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::out::sanitize_line;
 use crate::cli::{Failure, World};
 use crate::http::{
-    AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, ClientError, GoDuration,
+    AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, Client, GoDuration,
 };
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
@@ -29,10 +27,7 @@ impl GetConfig {
     /// Queries the leader, or with `-stale` any server.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let asked = client.get(CONFIGURATION, "", &self.read.params()).await;
-        let config: AutopilotConfigJson = asked
-            .and_then(|got| got.json())
-            .map_err(|error| unreadable(&error))?;
+        let config = fetch_config(&client, &self.read.params()).await?;
         if self.format.is_json() {
             return print_json(&config, world);
         }
@@ -94,17 +89,12 @@ impl SetConfig {
             |why: String| Failure::new(format!("Error setting Autopilot configuration: {why}"));
         let client = self.agent.client(&world.env)?;
         let mut params = self.server.params();
-        let asked = client.get(CONFIGURATION, "", &params).await;
-        let mut config: AutopilotConfigJson = asked
-            .and_then(|got| got.json())
-            .map_err(|error| unreadable(&error))?;
+        let mut config = fetch_config(&client, &params).await?;
         self.change(&mut config);
         let index = config.modify_index.to_string();
         params.push(("cas", &index));
         let body = serde_json::to_vec(&config).map_err(|error| fail(error.to_string()))?;
-        let asked = client
-            .put(CONFIGURATION, "", &params, Bytes::from(body))
-            .await;
+        let asked = client.put(CONFIGURATION, "", &params, body.into()).await;
         let written: bool = asked
             .and_then(|got| got.json())
             .map_err(|error| fail(error.to_string()))?;
@@ -177,8 +167,13 @@ impl State {
     }
 }
 
-fn unreadable(error: &ClientError) -> Failure {
-    Failure::new(format!("Error querying Autopilot configuration: {error}"))
+async fn fetch_config(
+    client: &Client,
+    params: &[(&str, &str)],
+) -> Result<AutopilotConfigJson, Failure> {
+    let response = client.get(CONFIGURATION, "", params).await;
+    let config = response.and_then(|got| got.json());
+    config.map_err(Failure::context("Error querying Autopilot configuration"))
 }
 
 fn shown(config: &AutopilotConfigJson) -> String {

@@ -33,9 +33,7 @@ impl ListPeers {
         if self.format.is_json() {
             return print_json(&configuration, world);
         }
-        for line in columns(&rows(&configuration.servers)) {
-            world.out.line(line);
-        }
+        world.out.lines(columns(&rows(&configuration.servers)));
         Ok(())
     }
 }

@@ -9,7 +9,6 @@ mod usage;
 
 use super::{Failure, World};
 
-/// Tools for operators
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Operator {
     /// Show and change the raft configuration
@@ -26,13 +25,11 @@ pub(super) enum Operator {
     Usage(Usage),
 }
 
-/// Count what the catalogue contains
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Usage {
     Instances(usage::Instances),
 }
 
-/// Show and change the raft configuration
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Raft {
     ListPeers(list_peers::ListPeers),
@@ -41,7 +38,6 @@ pub(super) enum Raft {
     Recover(recover::Recover),
 }
 
-/// Show and change autopilot's settings, and show server health
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Autopilot {
     GetConfig(autopilot::GetConfig),
@@ -49,14 +45,12 @@ pub(super) enum Autopilot {
     State(autopilot::State),
 }
 
-/// End a bootstrap that cannot finish
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Bootstrap {
     Abandon(abandon::Abandon),
 }
 
 impl Operator {
-    /// Runs the subcommand.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Raft(Raft::ListPeers(list)) => list.run(world).await,

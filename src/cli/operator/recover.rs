@@ -46,9 +46,7 @@ impl Recover {
             return Err(Failure::misuse(text));
         }
         let plan = recover::plan(&dir).map_err(fail)?;
-        for line in describe(&plan) {
-            world.out.line(line);
-        }
+        world.out.lines(describe(&plan));
         if !self.apply {
             return Ok(());
         }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::cli::format::Format;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
 use crate::http::Archive;
@@ -18,9 +19,8 @@ pub(in crate::cli) struct Inspect {
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Output format
-    #[arg(long, value_name = "FORMAT", default_value = "pretty", value_parser = ["pretty", "json"])]
-    format: String,
+    #[command(flatten)]
+    format: Format,
 
     /// Also show the space that keys take, by prefix
     #[arg(long)]
@@ -46,7 +46,7 @@ impl Inspect {
         let archive = Archive::unpack(compressed.as_slice()).map_err(invalid)?;
         let state = archive.state().map_err(invalid)?;
         let (meta, types, keys) = (archive.meta, by_type(&state), self.by_prefix(&state));
-        if self.format == "json" {
+        if self.format.is_json() {
             let shown = json!({
                 "Meta": meta, "Stats": types.json(), "TotalSize": types.total(),
                 "StatsKV": keys.as_ref().map(Tally::json),

@@ -11,7 +11,6 @@ use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
 use crate::http::ARCHIVE_BYTES_MAX;
 
-/// The subcommands.
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Snapshot {
     Save(save::Save),

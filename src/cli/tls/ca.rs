@@ -51,12 +51,6 @@ impl Create {
             domains,
         };
         let made = ca.make().map_err(|error| Failure::new(error.to_string()))?;
-        let name = format!("{}-agent-ca", self.domain);
-        save(
-            &made,
-            &format!("{name}.pem"),
-            &format!("{name}-key.pem"),
-            world,
-        )
+        save(&made, &format!("{}-agent-ca", self.domain), world)
     }
 }

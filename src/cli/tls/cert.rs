@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use super::{check_word, save};
+use super::{check_word, file_names, save};
 use crate::cli::{Failure, World};
 use crate::tls::make::Wish;
 
@@ -103,21 +103,17 @@ impl Create {
         ));
         let made = wish.make(&ca, &ca_key);
         let made = made.map_err(|error| Failure::new(error.to_string()))?;
-        let (certificate, key) = free(&format!("{dc}-{role}-{domain}"))?;
-        save(&made, &certificate, &key, world)
+        save(
+            &made,
+            &unused_stem(&format!("{dc}-{role}-{domain}"))?,
+            world,
+        )
     }
 }
 
-/// The first unused pair of file names for a certificate and its key.
-fn free(prefix: &str) -> Result<(String, String), Failure> {
-    let names = |number| {
-        (
-            format!("{prefix}-{number}.pem"),
-            format!("{prefix}-{number}-key.pem"),
-        )
-    };
-    let is_free =
-        |(one, other): &(String, String)| !Path::new(one).exists() && !Path::new(other).exists();
-    let found = (0..NUMBERS).map(names).find(is_free);
+/// The first name `PREFIX-N` for which neither a certificate file nor a key file exists.
+fn unused_stem(prefix: &str) -> Result<String, Failure> {
+    let is_free = |stem: &String| !file_names(stem).iter().any(|name| Path::new(name).exists());
+    let found = (0..NUMBERS).map(|n| format!("{prefix}-{n}")).find(is_free);
     found.ok_or_else(|| Failure::new(format!("all names {prefix}-N.pem are taken")))
 }

@@ -13,7 +13,6 @@ use std::path::Path;
 use super::{Failure, World};
 use crate::tls::make::Made;
 
-/// Make a CA, and certificates for servers and clients
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Tls {
     /// Make the CA, which signs the agents' certificates
@@ -24,20 +23,17 @@ pub(super) enum Tls {
     Cert(Cert),
 }
 
-/// Make the CA, which signs the agents' certificates
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Ca {
     Create(ca::Create),
 }
 
-/// Make certificates that the CA signs
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Cert {
     Create(cert::Create),
 }
 
 impl Tls {
-    /// Runs the subcommand.
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Ca(Ca::Create(create)) => create.run(world),
@@ -46,8 +42,14 @@ impl Tls {
     }
 }
 
+/// The file names of a certificate and its key.
+fn file_names(stem: &str) -> [String; 2] {
+    [format!("{stem}.pem"), format!("{stem}-key.pem")]
+}
+
 /// Writes certificate and key. Only the owner can read the key.
-fn save(made: &Made, certificate: &str, key: &str, world: &mut World) -> Result<(), Failure> {
+fn save(made: &Made, stem: &str, world: &mut World) -> Result<(), Failure> {
+    let [certificate, key] = &file_names(stem);
     for name in [certificate, key] {
         if Path::new(name).exists() {
             return Err(Failure::new(format!("{name} already exists.")));

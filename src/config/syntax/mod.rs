@@ -21,9 +21,7 @@ const DEPTH_MAX: usize = 32;
 /// A position in a document. Lines and columns count from 1, columns in characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Position {
-    /// Line.
     pub line: usize,
-    /// Column.
     pub column: usize,
 }
 
@@ -35,7 +33,6 @@ impl Position {
 /// A syntax error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SyntaxError {
-    /// The position.
     pub spot: Position,
     /// What is wrong. It quotes at most one character of the text, because the text may be a
     /// secret.
@@ -50,7 +47,6 @@ pub(super) struct Entry {
     pub key: String,
     /// The position of the key.
     pub spot: Position,
-    /// Its value.
     pub value: Tree,
 }
 
@@ -60,7 +56,6 @@ pub(super) struct Entry {
 pub(super) enum Tree {
     /// JSON's `null`.
     Null,
-    /// True or false.
     Bool(bool),
     /// A number without a fraction.
     Integer(i64),

@@ -41,11 +41,9 @@ pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Valu
         let named = select("name", pattern, all.to_vec(), true);
         named.and_then(|named| sort("type,size", named))
     };
-    let forwarded = |found: Vec<Interface>| {
-        let forwarded = found
-            .into_iter()
-            .filter(|one| !is_in(one.addr, NOT_FORWARDED));
-        forwarded.collect::<Vec<_>>()
+    let forwarded = |mut found: Vec<Interface>| {
+        found.retain(|one| !is_in(one.addr, NOT_FORWARDED));
+        found
     };
     Ok(match (name, args) {
         ("GetAllInterfaces", []) => Interfaces(all.to_vec()),
@@ -187,11 +185,7 @@ fn select(
             if !words.iter().all(is_range) {
                 return Err(wrong());
             }
-            Box::new(move |one| {
-                words
-                    .iter()
-                    .any(|range| contains(range, one.addr) == Some(true))
-            })
+            Box::new(move |one| is_in(one.addr, &words))
         }
         "rfc" | "rfcs" => {
             let ranges: Option<Vec<_>> = words.iter().map(|rfc| of_rfc(rfc)).collect();
@@ -232,32 +226,25 @@ fn select(
 type Flag = (Option<Flags>, Option<fn(IpAddr) -> bool>);
 
 fn flag(word: &str) -> Option<Flag> {
+    const NOT_GLOBAL: &[&str] = &[
+        "0.0.0.0/32",
+        "127.0.0.0/8",
+        "169.254.0.0/16",
+        "224.0.0.0/4",
+        "::/127",
+        "fe80::/10",
+        "ff00::/8",
+    ];
     Some(match word {
-        "up" => (Some(Flags::UP), None),
+        "up" => (Some(Flags::IFF_UP), None),
         // As in go-sockaddr, `down` sets no condition.
-        "down" => (Some(Flags::default()), None),
-        "broadcast" => (Some(Flags::BROADCAST), None),
-        "point-to-point" => (Some(Flags::POINT_TO_POINT), None),
-        "loopback" => (Some(Flags::LOOPBACK), Some(|addr| addr.is_loopback())),
-        "multicast" => (Some(Flags::MULTICAST), Some(|addr| addr.is_multicast())),
+        "down" => (Some(Flags::empty()), None),
+        "broadcast" => (Some(Flags::IFF_BROADCAST), None),
+        "point-to-point" => (Some(Flags::IFF_POINTOPOINT), None),
+        "loopback" => (Some(Flags::IFF_LOOPBACK), Some(|addr| addr.is_loopback())),
+        "multicast" => (Some(Flags::IFF_MULTICAST), Some(|addr| addr.is_multicast())),
         "forwardable" => (None, Some(|addr| !is_in(addr, NOT_FORWARDED))),
-        "global unicast" => (
-            None,
-            Some(|addr| {
-                !is_in(
-                    addr,
-                    &[
-                        "0.0.0.0/32",
-                        "127.0.0.0/8",
-                        "169.254.0.0/16",
-                        "224.0.0.0/4",
-                        "::/127",
-                        "fe80::/10",
-                        "ff00::/8",
-                    ],
-                )
-            }),
-        ),
+        "global unicast" => (None, Some(|addr| !is_in(addr, NOT_GLOBAL))),
         "link-local unicast" => (
             None,
             Some(|addr| is_in(addr, &["169.254.0.0/16", "fe80::/10"])),
@@ -271,7 +258,7 @@ fn flag(word: &str) -> Option<Flag> {
 /// interface flags, or its address has one of the address properties.
 fn has_flags(flags: &[Flag], one: &Interface) -> bool {
     let mut asked = flags.iter().filter_map(|(flags, _)| *flags).peekable();
-    let of_interface = asked.peek().is_some() && asked.all(|asked| one.flags.has(asked));
+    let of_interface = asked.peek().is_some() && asked.all(|asked| one.flags.contains(asked));
     let mut rules = flags.iter().filter_map(|(_, rule)| *rule);
     of_interface || rules.any(|rule| rule(one.addr))
 }

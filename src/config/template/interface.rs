@@ -2,25 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Properties of an interface, one bit each.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::config) struct Flags(u8);
-
-impl Flags {
-    pub(in crate::config) const UP: Self = Self(1);
-    pub(in crate::config) const BROADCAST: Self = Self(2);
-    pub(in crate::config) const LOOPBACK: Self = Self(4);
-    pub(in crate::config) const POINT_TO_POINT: Self = Self(8);
-    pub(in crate::config) const MULTICAST: Self = Self(16);
-
-    pub(in crate::config) const fn with(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-
-    pub(in crate::config) const fn has(self, other: Self) -> bool {
-        self.0 & other.0 == other.0
-    }
-}
+pub(in crate::config) use nix::net::if_::InterfaceFlags as Flags;
 
 /// An address of an interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,10 +65,10 @@ pub(super) const NOT_FORWARDED: &[&str] = &[
 ];
 
 /// Whether an address is in one of the ranges.
-pub(in crate::config) fn is_in(addr: IpAddr, ranges: &[&str]) -> bool {
+pub(in crate::config) fn is_in(addr: IpAddr, ranges: &[impl AsRef<str>]) -> bool {
     ranges
         .iter()
-        .any(|range| contains(range, addr) == Some(true))
+        .any(|range| contains(range.as_ref(), addr) == Some(true))
 }
 
 /// Whether an address is in a range such as `10.0.0.0/8`; `None` if the range is invalid. Bits

@@ -3,16 +3,21 @@
 use super::{Flags, Interface, fill};
 
 fn interfaces() -> Vec<Interface> {
-    let up = Flags::UP.with(Flags::BROADCAST);
+    let up = Flags::IFF_UP.union(Flags::IFF_BROADCAST);
     let rows = [
-        ("lo", "127.0.0.1", 8, Flags::UP.with(Flags::LOOPBACK)),
+        (
+            "lo",
+            "127.0.0.1",
+            8,
+            Flags::IFF_UP.union(Flags::IFF_LOOPBACK),
+        ),
         ("docker0", "172.17.0.1", 16, up),
         ("ens5", "10.0.2.15", 24, up),
         ("ens5", "fe80::1", 64, up),
         ("ens6", "203.0.113.7", 24, up),
         ("ens6", "192.168.33.10", 24, up),
         ("ens7", "8.8.4.4", 24, up),
-        ("ens8", "10.9.0.1", 16, Flags::BROADCAST),
+        ("ens8", "10.9.0.1", 16, Flags::IFF_BROADCAST),
     ];
     let one = |(name, addr, bits, flags): (&str, &str, u32, Flags)| Interface {
         name: name.to_owned(),

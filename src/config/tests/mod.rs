@@ -43,7 +43,7 @@ fn machine_with(addrs: &[&str]) -> Machine {
         name: format!("eth{at}"),
         addr: addr.parse().unwrap(),
         bits: 24,
-        flags: Flags::UP,
+        flags: Flags::IFF_UP,
         is_default: at == 0,
     };
     Machine {
