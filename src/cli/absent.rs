@@ -26,12 +26,13 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
             "config list",
             "config delete",
         ],
-        "config entries belong to the service mesh, and there is none; `config explain` shows the \
+        "config entries are part of the service mesh, which is not supported; `config explain` \
+         shows the \
          settings of an agent",
     ),
     (
         &["peering", "services export", "services exported-services"],
-        "there is no cluster peering; ask the other cluster's DNS or API directly",
+        "there is no cluster peering; query the other cluster's DNS or API directly",
     ),
     (
         &[
@@ -41,7 +42,7 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
             "operator area",
             "snapshot agent",
         ],
-        "it belongs to Consul Enterprise",
+        "it is a Consul Enterprise feature",
     ),
     (
         &["snapshot decode"],

@@ -40,23 +40,23 @@ pub(super) struct Datacenters {
 /// List the nodes
 #[derive(Debug, clap::Args)]
 pub(super) struct Nodes {
-    /// Show the complete id, all addresses and the metadata
+    /// Show the full ID, all addresses and the metadata
     #[arg(long)]
     detailed: bool,
 
-    /// Only nodes that match this expression, such as 'Meta.rack == a'
+    /// Show only nodes that match this expression, such as 'Meta.rack == a'
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
 
-    /// Sort by round-trip time from this node; _agent is the node of the agent
+    /// Sort by round-trip time from this node; _agent means the agent's own node
     #[arg(long, value_name = "NODE")]
     near: Option<String>,
 
-    /// Only nodes with these metadata; may be repeated
+    /// Show only nodes with this metadata; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     node_meta: Vec<String>,
 
-    /// Only nodes with an instance of this service
+    /// Show only nodes with an instance of this service
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
 
@@ -73,15 +73,15 @@ pub(super) struct Nodes {
 /// List the services
 #[derive(Debug, clap::Args)]
 pub(super) struct Services {
-    /// Only services of this node
+    /// Show only services on this node
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
 
-    /// Only services on nodes with these metadata; may be repeated
+    /// Show only services on nodes with this metadata; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     node_meta: Vec<String>,
 
-    /// Show the tags beside the names
+    /// Show each service's tags
     #[arg(long)]
     tags: bool,
 

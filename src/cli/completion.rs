@@ -32,13 +32,13 @@ enum Shell {
     Fish,
 }
 
-/// Print the script with which a shell completes commands and flags
+/// Print a shell completion script
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  quorate completion bash >>~/.bashrc\n  \
                         quorate completion zsh >>~/.zshrc\n  \
                         quorate completion fish >~/.config/fish/completions/quorate.fish")]
 pub(super) struct Completion {
-    /// The shell
+    /// Shell to print the script for
     shell: Shell,
 }
 

@@ -51,14 +51,14 @@ pub(super) struct AgentOptions {
     #[arg(
         long,
         value_name = "PATH",
-        help = "File that holds the token [env: QUORATE_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE]"
+        help = "File containing the token [env: QUORATE_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE]"
     )]
     token_file: Option<PathBuf>,
 
     #[arg(
         long,
         value_name = "PATH",
-        help = "File with the CA that signed the agent's certificate, for https [env: QUORATE_CACERT, \
+        help = "CA file used to verify the agent's HTTPS certificate [env: QUORATE_CACERT, \
                 CONSUL_CACERT]"
     )]
     ca_file: Option<PathBuf>,
@@ -66,37 +66,39 @@ pub(super) struct AgentOptions {
     #[arg(
         long,
         value_name = "PATH",
-        help = "Folder of such files [env: QUORATE_CAPATH, CONSUL_CAPATH]"
+        help = "Directory of CA files [env: QUORATE_CAPATH, CONSUL_CAPATH]"
     )]
     ca_path: Option<PathBuf>,
 
     #[arg(
         long,
         value_name = "PATH",
-        help = "Certificate to show to the agent [env: QUORATE_CLIENT_CERT, CONSUL_CLIENT_CERT]"
+        help = "Client certificate to present to the agent [env: QUORATE_CLIENT_CERT, \
+                CONSUL_CLIENT_CERT]"
     )]
     client_cert: Option<PathBuf>,
 
     #[arg(
         long,
         value_name = "PATH",
-        help = "Its key [env: QUORATE_CLIENT_KEY, CONSUL_CLIENT_KEY]"
+        help = "Private key of the client certificate [env: QUORATE_CLIENT_KEY, CONSUL_CLIENT_KEY]"
     )]
     client_key: Option<PathBuf>,
 
     #[arg(
         long,
         value_name = "NAME",
-        help = "Name that the agent's certificate is for, if it is not that in the address [env: \
+        help = "Server name to verify in the agent's certificate, if it differs from the address \
+                [env: \
                 QUORATE_TLS_SERVER_NAME, CONSUL_TLS_SERVER_NAME]"
     )]
     tls_server_name: Option<String>,
 
-    /// Belongs to Consul Enterprise: only `default` is accepted
+    /// Consul Enterprise feature: only `default` is accepted
     #[arg(long = "namespace", hide = true, value_parser = only_default)]
     _namespace: Option<String>,
 
-    /// Belongs to Consul Enterprise: only `default` is accepted
+    /// Consul Enterprise feature: only `default` is accepted
     #[arg(long = "partition", hide = true, value_parser = only_default)]
     _partition: Option<String>,
 }
@@ -105,11 +107,11 @@ pub(super) struct AgentOptions {
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "HTTP API options")]
 pub(super) struct ServerOptions {
-    /// Datacenter whose servers are used [default: the agent's]
+    /// Datacenter to query [default: the agent's]
     #[arg(long, value_name = "NAME")]
     datacenter: Option<String>,
 
-    /// Accepted without effect: the leader carries out this command
+    /// Ignored: the leader always handles this command
     #[arg(long = "stale", hide = true)]
     _stale: bool,
 }
@@ -126,11 +128,11 @@ impl ServerOptions {
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "HTTP API options")]
 pub(super) struct ReadOptions {
-    /// Datacenter whose servers are used [default: the agent's]
+    /// Datacenter to query [default: the agent's]
     #[arg(long, value_name = "NAME")]
     datacenter: Option<String>,
 
-    /// Let any server answer, even without a leader; the answer may be old
+    /// Allow any server to respond, even without a leader; the result may be stale
     #[arg(long)]
     stale: bool,
 }
@@ -198,7 +200,7 @@ impl AgentOptions {
 fn only_default(name: &str) -> Result<String, &'static str> {
     match name {
         "" | "default" => Ok(name.to_owned()),
-        _ => Err("namespaces and partitions belong to Consul Enterprise; remove the flag"),
+        _ => Err("namespaces and partitions are Consul Enterprise features; remove the flag"),
     }
 }
 

@@ -53,24 +53,24 @@ const FILES: [(Target, &str, &str); 9] = [
 
 /// Collect an agent's state, metrics and log in an archive
 ///
-/// Secrets of the configuration are hidden; names and addresses are not. An interrupt ends the
+/// Secrets in the configuration are redacted; names and addresses are not. An interrupt ends the
 /// recording early, and saves what was collected.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate debug -duration=1m -capture=logs -capture=metrics")]
 pub(super) struct Record {
-    /// What to collect; may be repeated [default: all that the agent offers]
+    /// What to collect; may be repeated [default: everything available]
     #[arg(long, value_name = "TARGET")]
     capture: Vec<Target>,
 
-    /// How long to record log, metrics and processor time
+    /// How long to record logs, metrics and the CPU profile
     #[arg(long, default_value = "5m", value_parser = parse_duration)]
     duration: Duration,
 
-    /// Time between two samples of the metrics; at least 1s
+    /// Interval between metrics samples; at least 1s
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     interval: Duration,
 
-    /// Path of the result, without .tar.gz [default: consul-debug-TIME]
+    /// Output path, without .tar.gz [default: consul-debug-TIME]
     #[arg(long, value_name = "PATH")]
     output: Option<PathBuf>,
 
@@ -91,11 +91,12 @@ impl Record {
     /// Collects the files, and prints where they are.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         if self.since.is_some() {
-            let text = "-since is not supported: for the past, use `journalctl -u quorate --since`";
+            let text = "-since is not supported: for past logs, use `journalctl -u quorate \
+                        --since`";
             return Err(Failure::new(text));
         }
         if self.interval < INTERVAL_MIN {
-            return Err(Failure::new("-interval is too short; write 1s or more"));
+            return Err(Failure::new("-interval is too short; use at least 1s"));
         }
         let client = self.agent.client(&world.env)?;
         let own = client.get("/v1/agent/self", "", &[]).await;
@@ -114,7 +115,7 @@ impl Record {
         if let Some(taken) = [&dir, &result].into_iter().find(|path| path.exists()) {
             let taken = taken.display();
             return Err(Failure::new(format!(
-                "{taken} already exists; give another -output"
+                "{taken} already exists; choose a different -output"
             )));
         }
         let unwritable =

@@ -7,7 +7,7 @@ use super::{Failure, World};
 
 /// Send an event to the agents of the cluster
 ///
-/// PAYLOAD is a text of at most 512 bytes.
+/// PAYLOAD is a string of at most 512 bytes.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate event -name=deploy -service=web 1609030")]
 pub(super) struct Event {
@@ -23,15 +23,15 @@ pub(super) struct Event {
     )]
     name: String,
 
-    /// Only for nodes whose names match this regular expression
+    /// Deliver only to nodes whose names match this regular expression
     #[arg(long, value_name = "PATTERN")]
     node: Option<String>,
 
-    /// Only for nodes with services whose names match this regular expression
+    /// Deliver only to nodes with services whose names match this regular expression
     #[arg(long, value_name = "PATTERN")]
     service: Option<String>,
 
-    /// Only for those services that also have a tag that matches
+    /// With -service, also require a tag that matches this regular expression
     #[arg(long, value_name = "PATTERN")]
     tag: Option<String>,
 

@@ -13,7 +13,7 @@ enum Style {
 // Not a doc comment: clap would show it as the description of commands.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct Format {
-    /// Format of the output
+    /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "pretty")]
     format: Style,
 }

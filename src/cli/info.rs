@@ -60,11 +60,11 @@ const KEY_VALUES: [(&str, &[&str]); 2] = [
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  quorate info -why\n  quorate info -watch")]
 pub(super) struct Info {
-    /// Say why the agent does not serve, and what to do; the exit code is 2 until it serves
+    /// Explain why the agent is not ready and what to do; exits with code 2 if it is not ready
     #[arg(long)]
     why: bool,
 
-    /// Keep showing until interrupted; without a terminal, print one line per change
+    /// Refresh until interrupted; without a terminal, print one line per change
     #[arg(long, conflicts_with = "format")]
     watch: bool,
 

@@ -7,14 +7,14 @@ use super::live::wait_for;
 use super::{Failure, World};
 use crate::http::{ClientError, OWN_ADDRESS};
 
-/// Let the agent join the cluster of another agent
+/// Tell the agent to join the cluster of another agent
 ///
-/// One address that can be joined is enough; for each of the others, one line says why it failed.
-/// If an address takes longer than a second, it is shown.
+/// Succeeds if at least one address can be joined, and prints an error for each address that fails.
+/// Shows progress if a join takes longer than a second.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate join 10.0.0.5 10.0.0.6:8301")]
 pub(super) struct Join {
-    /// Addresses of agents; the port is that of gossip, by default 8301
+    /// Gossip addresses of the agents to join; the port defaults to 8301
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
 

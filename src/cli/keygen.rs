@@ -9,7 +9,7 @@ use super::{Failure, World};
 /// Length of a key in bytes: AES-256.
 const KEY_BYTES: usize = 32;
 
-/// Make a key that encrypts gossip, for the option -encrypt
+/// Generate a gossip encryption key for -encrypt
 #[derive(Debug, clap::Args)]
 pub(super) struct Keygen {}
 

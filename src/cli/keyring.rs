@@ -10,21 +10,21 @@ use crate::http::{Client, ClientError, KeyringJson};
 
 const PATH: &str = "/v1/operator/keyring";
 
-/// List and rotate the keys that encrypt gossip
+/// List and rotate the gossip encryption keys
 ///
 /// To rotate: install a key from `quorate keygen`, use it, then remove the old one. A change is made
 /// only if it is possible on all live members.
 #[derive(Debug, clap::Args)]
 pub(super) struct Keyring {
-    /// Let all members accept this key
+    /// Install this key on all members
     #[arg(long, value_name = "KEY")]
     install: Option<Secret>,
 
-    /// Let all members encrypt with this installed key
+    /// Make this installed key the primary key, which is used to encrypt
     #[arg(long = "use", value_name = "KEY")]
     primary: Option<Secret>,
 
-    /// Remove this key, which must not be the primary one, from all members
+    /// Remove this key from all members; the primary key cannot be removed
     #[arg(long, value_name = "KEY")]
     remove: Option<Secret>,
 
@@ -32,11 +32,11 @@ pub(super) struct Keyring {
     #[arg(long)]
     list: bool,
 
-    /// List the keys with which members encrypt
+    /// List the primary keys in use
     #[arg(long)]
     list_primary: bool,
 
-    /// With -list, leave out the section WAN, which counts the servers
+    /// With -list, omit the WAN section, which counts the servers
     #[arg(long)]
     local_only: bool,
 

@@ -12,14 +12,14 @@ use crate::types::Reason;
 /// How often a leaving agent is polled for its progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Let the agent leave its cluster and stop
+/// Tell the agent to leave its cluster and stop
 ///
 /// The other agents see it as left, not as failed. A server also gives up its vote, and shows its
 /// progress. It refuses to leave if the remaining servers would have no quorum.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate leave")]
 pub(super) struct Leave {
-    /// Leave even if the remaining servers have no quorum then
+    /// Leave even if the remaining servers would lose quorum
     #[arg(long)]
     force: bool,
 
@@ -90,8 +90,8 @@ fn lines(text: &str) -> Vec<String> {
 
 /// Mark a failed member as left
 ///
-/// The servers then remove it from the catalogue and from raft. A member that is alive comes back
-/// by itself.
+/// The servers then remove it from the catalogue and from raft. A member that is still alive
+/// rejoins automatically.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate force-leave -prune web1")]
 pub(super) struct ForceLeave {
@@ -99,7 +99,7 @@ pub(super) struct ForceLeave {
     #[arg(value_name = "NAME")]
     names: Vec<String>,
 
-    /// Forget the member at once instead of listing it as left
+    /// Remove the member from the member list instead of listing it as left
     #[arg(long)]
     prune: bool,
 

@@ -43,7 +43,7 @@ pub(super) async fn watch(
             }
             let now = frame().await.map_err(|failure| {
                 let text = failure.text;
-                Failure::new(format!("{text}; with that the watch ends"))
+                Failure::new(format!("{text}; stopping the watch"))
             })?;
             show(world, Some(&before), &now);
             before = now;
@@ -68,7 +68,10 @@ fn show(world: &mut World, before: Option<&Frame>, now: &Frame) {
 }
 
 fn draw(world: &mut World, parts: &[Part]) {
-    let foot = format!("{}, every second until Ctrl-C", World::time_of_day());
+    let foot = format!(
+        "{}, refreshed every second until Ctrl-C",
+        World::time_of_day()
+    );
     let screen = screen(parts, &foot, world.out.size());
     world.out.raw(screen);
 }

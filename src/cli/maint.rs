@@ -17,19 +17,19 @@ const SERVICE_CHECK: &str = "_service_maintenance:";
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate maint -enable -service=web1 -reason='new disk'")]
 pub(super) struct Maint {
-    /// Start maintenance mode for the node, or with -service for one service
+    /// Enable maintenance mode for the node, or with -service for one service
     #[arg(long)]
     enable: bool,
 
-    /// End maintenance mode
+    /// Disable maintenance mode
     #[arg(long)]
     disable: bool,
 
-    /// Reason to show
+    /// Reason for the maintenance
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
 
-    /// Id of the service
+    /// ID of the service
     #[arg(long, value_name = "ID")]
     service: Option<String>,
 

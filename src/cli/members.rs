@@ -19,13 +19,13 @@ const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];
 /// for all members, the segment follows from the member's type, and the others are usually equal.
 const OPTIONAL_COLUMNS: [&str; 5] = ["Partition", "Segment", "Protocol", "DC", "Build"];
 
-/// List the members that the agent knows
+/// List the cluster members known to the agent
 ///
 /// If no member matches, it prints nothing, and the exit code is 2.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate members -status='alive|failed' -watch")]
 pub(super) struct Members {
-    /// Show everything that each member announces
+    /// Show all tags of each member
     #[arg(long)]
     detailed: bool,
 
@@ -33,11 +33,12 @@ pub(super) struct Members {
     #[arg(long, value_name = "REGEXP", default_value = ".*")]
     status: String,
 
-    /// Only members that match this expression, such as 'Tags.role == node and Name matches "^web"'
+    /// Show only members that match this expression, such as 'Tags.role == node and Name matches
+    /// "^web"'
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
 
-    /// Keep showing until interrupted; without a terminal, print one line per change
+    /// Refresh until interrupted; without a terminal, print one line per change
     #[arg(long, conflicts_with = "format")]
     watch: bool,
 
@@ -45,7 +46,7 @@ pub(super) struct Members {
     #[arg(long, hide = true)]
     wan: bool,
 
-    /// Belongs to Consul Enterprise: only `_all` is accepted
+    /// Consul Enterprise feature: only `_all` is accepted
     #[arg(long, hide = true, default_value = "_all")]
     segment: String,
 

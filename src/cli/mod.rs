@@ -187,7 +187,7 @@ enum Command {
     Keygen(keygen::Keygen),
     Keyring(keyring::Keyring),
     Rtt(rtt::Rtt),
-    /// Make a CA, and certificates for servers and clients
+    /// Create a CA and certificates for servers and clients
     #[command(subcommand, arg_required_else_help = true)]
     Tls(tls::Tls),
     Validate(validate::Validate),

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use super::connect::AgentOptions;
 use super::{Failure, World};
 
-/// Let the agent reload its settings
+/// Tell the agent to reload its settings
 ///
-/// Some settings apply at once; the agent's log names changed ones that need a restart. If there is
-/// any mistake, nothing is applied.
+/// Reloadable settings take effect immediately. The agent logs any changed settings that need a
+/// restart. If the configuration has an error, nothing is applied.
 #[derive(Debug, clap::Args)]
 pub(super) struct Reload {
     #[command(flatten)]

@@ -9,7 +9,7 @@ use crate::types::Coordinate;
 
 /// Estimate the round-trip time between two nodes
 ///
-/// A node has a coordinate about ten seconds after its start, later in a large cluster.
+/// A node has a coordinate about ten seconds after it starts, or later in a large cluster.
 #[derive(Debug, clap::Args)]
 pub(super) struct Rtt {
     /// One or two node names [default for the second: the agent's]

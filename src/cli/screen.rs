@@ -66,7 +66,7 @@ pub(super) fn screen(parts: &[Part], foot: &str, (rows, width): (usize, usize)) 
     if lines.len() > room {
         let more = lines.len() - (room - 1);
         lines.truncate(room - 1);
-        lines.push(format!("... {more} more lines, for a larger terminal"));
+        lines.push(format!("... {more} more lines; enlarge the terminal"));
     }
     let mut screen = HOME.to_owned();
     for line in lines.iter().map(String::as_str).chain(["", foot]) {

@@ -34,7 +34,7 @@ pub(super) struct Register {
     #[arg(long)]
     name: Option<String>,
 
-    /// Id of this instance, unique on its node [default: the name]
+    /// ID of this instance, unique on its node [default: the name]
     #[arg(long)]
     id: Option<String>,
 
@@ -62,7 +62,7 @@ pub(super) struct Register {
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     meta: Vec<(String, String)>,
 
-    /// Another address, such as wan=192.0.2.7:80; may be repeated
+    /// Additional address, such as wan=192.0.2.7:80; may be repeated
     #[arg(long, value_name = "NAME=HOST:PORT", value_parser = tagged_address)]
     tagged_address: Vec<(String, Value)>,
 
@@ -81,7 +81,7 @@ pub(super) struct Deregister {
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Id of the instance
+    /// ID of the instance
     #[arg(long)]
     id: Option<String>,
 
@@ -158,14 +158,15 @@ fn definitions(
     match (from_flags, files) {
         (Some(service), []) => Ok(vec![service]),
         (Some(_), _) => Err(Failure::new(format!(
-            "Give either files or {flag}, not both"
+            "Specify either files or {flag}, not both"
         ))),
         (None, []) => Err(Failure::misuse(format!(
-            "Give {flag}, or at least one file"
+            "Specify {flag} or at least one file"
         ))),
         (None, files) => match config::load_services(files) {
             Ok(services) if services.is_empty() => Err(Failure::new(
-                "Error: the files define no service; write service { name = \"web\" }",
+                "Error: the files define no service; add a block such as service { name = \"web\" \
+                 }",
             )),
             loaded => loaded.map_err(|errors| Failure::new(format!("Error: {errors}"))),
         },
@@ -181,18 +182,18 @@ fn field(service: &Value, name: &str) -> Option<String> {
 
 fn host(text: &str) -> Result<String, &'static str> {
     if text.contains(':') && text.trim_matches(['[', ']']).parse::<IpAddr>().is_err() {
-        return Err("write only the host, and give the port with -port");
+        return Err("specify only the host, and set the port with -port");
     }
     Ok(text.to_owned())
 }
 
 fn pair(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
 fn tagged_address(text: &str) -> Result<(String, Value), &'static str> {
-    const FORM: &str = "write NAME=HOST:PORT";
+    const FORM: &str = "expected NAME=HOST:PORT";
     let (name, address) = text.split_once('=').ok_or(FORM)?;
     let (address, port) = match (address.parse::<SocketAddr>(), host(address)) {
         (Ok(addr), _) => (addr.ip().to_string(), addr.port()),

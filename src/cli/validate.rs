@@ -14,7 +14,7 @@ pub(super) struct Validate {
     #[arg(value_name = "FILE_OR_DIRECTORY")]
     paths: Vec<PathBuf>,
 
-    /// Format of every file, whatever its name: hcl, json or toml
+    /// Format of all files, regardless of their extension: hcl, json or toml
     #[arg(long = "config-format", value_name = "FORMAT")]
     format: Option<String>,
 

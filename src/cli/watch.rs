@@ -17,10 +17,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The `wait` parameter of each blocking query. It must be below the HTTP client's timeout.
 const WAIT: &str = "60s";
 
-/// Wait for changes and run a program at each
+/// Watch for changes and run a program on each change
 ///
-/// The program gets the answer as JSON on standard input, and its index in `CONSUL_INDEX`. Without
-/// a program, the first answer is printed.
+/// The program receives the result as JSON on standard input, and its index in `CONSUL_INDEX`.
+/// Without a program, the first result is printed.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  quorate watch -type=key -key=app/mode ./reload.sh\n  \
@@ -35,7 +35,7 @@ pub(super) struct Watch {
     )]
     program: Vec<String>,
 
-    /// key, keyprefix, services, nodes, service, checks or event
+    /// Watch type: key, keyprefix, services, nodes, service, checks or event
     #[arg(
         long = "type",
         value_name = "TYPE",
@@ -44,35 +44,35 @@ pub(super) struct Watch {
     )]
     kind: String,
 
-    /// The key, for key
+    /// Key to watch, for -type=key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 
-    /// The prefix, for keyprefix
+    /// Key prefix to watch, for -type=keyprefix
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
 
-    /// The service, for service and checks
+    /// Service to watch, for -type=service or -type=checks
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
 
-    /// Only instances with this tag; may be repeated
+    /// Watch only instances with this tag; may be repeated
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
 
-    /// Only instances whose checks are passing
+    /// Watch only instances whose checks are passing
     #[arg(long)]
     passingonly: bool,
 
-    /// The state, for checks
+    /// Check state to watch, for -type=checks
     #[arg(long, value_name = "STATE")]
     state: Option<String>,
 
-    /// The name, for event
+    /// Event name to watch, for -type=event
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 
-    /// Only entries that match this expression
+    /// Watch only entries that match this expression
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
 

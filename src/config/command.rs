@@ -20,7 +20,7 @@ const HCL: &str = "hcl";
 const EXTRA: &str = "extra";
 
 /// Heading for the flags that are not settings.
-const SOURCES_HEADING: &str = "Where settings come from";
+const SOURCES_HEADING: &str = "Configuration sources";
 
 /// The command `agent` with all its flags. clap accepts any string for a flag;
 /// [`load`](super::load) checks it, so that all errors are reported together.
@@ -30,7 +30,7 @@ pub fn command() -> Command {
         .long_about(
             "Run an agent until it is told to stop.\n\nSettings come from the defaults, then \
              files and directories in the order given, then flags, then -hcl; the last one wins. \
-             Lists append, those of flags first. Flags take one dash or two.",
+             Lists are concatenated, with values from flags first. Flags take one dash or two.",
         )
         .args_override_self(true)
         .args(source_args())
@@ -47,8 +47,8 @@ fn source_args() -> [Arg; 5] {
     let arg = |name: &'static str| Arg::new(name).long(name).help_heading(SOURCES_HEADING);
     [
         switch(arg(DEV)).help(
-            "Run one server in memory, on 127.0.0.1 only, that founds a cluster alone. For trying \
-             things out, never for keeping anything.",
+            "Run a single-server cluster in memory, listening only on 127.0.0.1. For development \
+             only: no data is saved.",
         ),
         arg(CONFIG_FILE)
             .value_name("PATH")
@@ -60,16 +60,16 @@ fn source_args() -> [Arg; 5] {
             .value_parser(clap::value_parser!(PathBuf))
             .action(ArgAction::Append)
             .help(
-                "Directory whose .hcl, .json and .toml files are read in the order of their \
-                 names. May be repeated.",
+                "Directory whose .hcl, .json and .toml files are read in alphabetical order. May \
+                 be repeated.",
             ),
         arg(CONFIG_FORMAT)
             .value_name("FORMAT")
-            .help("Format of all files, whatever their names: hcl, json or toml."),
+            .help("Format of all files, regardless of their extension: hcl, json or toml."),
         arg(HCL)
             .value_name("TEXT")
             .action(ArgAction::Append)
-            .help("Settings in HCL, taken after everything else. May be repeated."),
+            .help("Settings in HCL, applied after all other sources. May be repeated."),
     ]
 }
 
@@ -166,9 +166,9 @@ impl CommandLine {
             } else {
                 let listed = lists.next_back().and_then(|(setting, _)| setting.flag);
                 let hint = match listed.filter(|_| first.parse::<Address>().is_ok()) {
-                    Some(flag) => format!("; write -{flag} before each address"),
+                    Some(flag) => format!("; repeat -{flag} before each address"),
                     None if parse_switch(first).is_some() => {
-                        "; a switch takes its value after `=`, as in -server=false".to_owned()
+                        "; a boolean flag takes its value after `=`, as in -server=false".to_owned()
                     }
                     None => String::new(),
                 };

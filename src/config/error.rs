@@ -57,7 +57,7 @@ pub enum ConfigError {
         path: String,
     },
     /// A file that is too large.
-    #[error("{path} is larger than {max_bytes} bytes; no configuration needs that much")]
+    #[error("{path} is larger than {max_bytes} bytes, the limit for a configuration file")]
     Size {
         /// The given path.
         path: String,
@@ -171,7 +171,7 @@ pub enum ConfigError {
         found: String,
     },
     /// The layers could not be merged.
-    #[error("{key} cannot be read; this is a defect of quorate, please report it")]
+    #[error("{key} cannot be read; this is a bug in quorate, please report it")]
     Merge {
         /// The setting.
         key: String,

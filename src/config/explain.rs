@@ -46,7 +46,7 @@ fn one(setting: &Setting, config: &Config, merged: &Merged) -> Option<Explained>
     let note = match setting.verdict {
         _ if is_default => None,
         Verdict::Works | Verdict::Refused(_) => None,
-        Verdict::Idle(why) => Some(format!("nothing to do: {why}")),
+        Verdict::Idle(why) => Some(format!("ignored: {why}")),
         Verdict::Missing(what) => Some(format!("no effect: {what}")),
     };
     let value = match (setting.show, merged.find(setting.key)) {

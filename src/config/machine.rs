@@ -84,7 +84,7 @@ impl Machine {
             .map(|one| format!("{} {}", one.name, one.addr))
             .collect();
         format!(
-            "fits no interface of this machine, which has {}",
+            "matches no interface of this machine, which has {}",
             addrs.join(", ")
         )
     }

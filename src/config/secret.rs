@@ -27,14 +27,14 @@ impl GossipKey {
     /// # Errors
     /// What is wrong, without any part of the key.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        const HOW: &str = "make one with `quorate keygen`";
+        const HOW: &str = "generate one with `quorate keygen`";
         let text: String = text.split_whitespace().collect();
         let bytes = BASE64.decode(text);
         let bytes = bytes.map_err(|_shows_the_key| format!("is not base64; {HOW}"))?;
         match bytes.len() {
             16 | 24 | 32 => Ok(Self(bytes)),
             len => Err(format!(
-                "is a key of {len} bytes, not of 16, 24 or 32; {HOW}"
+                "is {len} bytes long, but must be 16, 24 or 32; {HOW}"
             )),
         }
     }

@@ -56,7 +56,7 @@ use layer::Lines;
 
 /// Logging was already set up, by an earlier call or by the program that embeds the agent.
 #[derive(Debug, thiserror::Error)]
-#[error("set up logging: a global subscriber is already installed")]
+#[error("failed to set up logging: a global subscriber is already installed")]
 pub struct LogError {
     source: SetGlobalDefaultError,
 }

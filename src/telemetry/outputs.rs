@@ -20,7 +20,7 @@ pub struct Outputs {
 
 /// A log file that cannot be written.
 #[derive(Debug, thiserror::Error)]
-#[error("open the log file {}", path.display())]
+#[error("failed to open the log file {}", path.display())]
 pub struct LogFileError {
     path: PathBuf,
     source: io::Error,

@@ -25,7 +25,7 @@ macro_rules! series {
 series! {
     CATALOG_DEREGISTER: Timer "catalog.deregister" "Milliseconds to remove a catalogue entry";
     CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalogue entries";
-    CLIENT_RPC: Counter "client.rpc" "Requests of this agent to the servers";
+    CLIENT_RPC: Counter "client.rpc" "Requests from this agent to the servers";
     CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
     DNS_DOMAIN_QUERY: Timer "dns.domain_query" "Milliseconds to look up a name in the domain";
     KVS_APPLY: Timer "kvs.apply" "Milliseconds to write a key";

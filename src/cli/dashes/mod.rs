@@ -29,7 +29,7 @@ pub(super) enum FlagError {
     #[error("flag needs an argument: -{name}")]
     NoValue { name: String },
     /// A switch with a value other than true or false.
-    #[error("invalid boolean value {value:?} for -{name}; take true or false")]
+    #[error("invalid boolean value {value:?} for -{name}; use true or false")]
     Switch { name: String, value: String },
     /// Three dashes, or no name before the `=`.
     #[error("bad flag syntax: {word}")]
@@ -243,11 +243,11 @@ fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
     let possible = arg.get_possible_values();
     let possible: Vec<&str> = possible.iter().map(PossibleValue::get_name).collect();
     Some(match error.source() {
-        Some(why) if why.is::<std::num::ParseIntError>() => format!("{why}; write a whole number"),
+        Some(why) if why.is::<std::num::ParseIntError>() => format!("{why}; expected an integer"),
         Some(why) => why.to_string(),
         // An empty path, or a string that is not UTF-8: clap reports this error later.
         None if possible.is_empty() => return None,
-        None => format!("write one of {}", possible.join(", ")),
+        None => format!("expected one of {}", possible.join(", ")),
     })
 }
 

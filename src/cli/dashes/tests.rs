@@ -85,7 +85,7 @@ fn what_go_refuses_is_refused_in_its_words() {
         ("agent -=a", "bad flag syntax: -=a"),
         (
             "kv put -base64=maybe",
-            "invalid boolean value \"maybe\" for -base64; take true or false",
+            "invalid boolean value \"maybe\" for -base64; use true or false",
         ),
     ];
     for (line, wanted) in rows {

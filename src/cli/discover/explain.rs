@@ -23,7 +23,7 @@ pub(super) fn lines(finished: &Finished<'_>) -> Vec<String> {
     let seen = answer.seen.len();
     let lost = seen - kept - dropped;
     lines.push(format!(
-        "instances: {seen} seen, {kept} kept, {dropped} dropped, {lost} at an address that no host has"
+        "instances: {seen} seen, {kept} kept, {dropped} dropped, {lost} with an unusable address"
     ));
     lines
 }

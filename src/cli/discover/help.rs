@@ -59,7 +59,7 @@ fn row(key: &Key) -> Vec<String> {
         doc = format!("{doc}; one of {}", key.choices.join(", "));
     }
     if let Some(variable) = key.variable {
-        doc = format!("{doc}; else the variable {variable}");
+        doc = format!("{doc}; defaults to the environment variable {variable}");
     }
     vec![key.name.to_owned(), need.to_owned(), secret.to_owned(), doc]
 }

@@ -22,11 +22,11 @@ use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
 use crate::config::parse_duration;
 
 /// Why a timeout of zero is refused.
-const ZERO_TIMEOUT: &str = "must be longer than zero; write a number and a unit, such as 10s";
+const ZERO_TIMEOUT: &str = "must be greater than zero; use a number and a unit, such as 10s";
 
 /// The text after the options.
 const AFTER_HELP: &str = "\
-Exit codes: 0 all was found, even if that is nothing; 1 error; 2 fewer than -at-least; 3 with gaps
+Exit codes: 0 complete result, even if empty; 1 error; 2 fewer than -at-least; 3 partial result
 
 Examples:
   quorate discover 'provider=aws tag_key=role tag_value=server'
@@ -35,15 +35,15 @@ Examples:
   quorate discover -help-provider=dns
   quorate discover -q addrs provider=static addrs=10.0.0.1,10.0.0.2";
 
-/// Resolve strings of -retry-join and print the addresses, one per line
+/// Resolve -retry-join provider strings and print the addresses, one per line
 ///
 /// Several strings are resolved at the same time, and the addresses of each are printed as soon as
 /// they are found.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Discover {
-    /// Strings; if the shell split one at its spaces, it is joined again. After the word `addrs`,
-    /// all words are one string, and its addresses are printed on one line as go-discover does
+    /// Provider strings, quoted or not. After `addrs`, all arguments form one string, and its
+    /// addresses are printed on one line, as in go-discover
     #[arg(value_name = "STRING", required_unless_present_any = ["providers", "provider"])]
     words: Vec<String>,
 
@@ -57,11 +57,11 @@ pub(super) struct Discover {
     #[arg(long, value_name = "DURATION", default_value = "30s")]
     timeout: String,
 
-    /// End with code 2 if there are fewer addresses
+    /// Exit with code 2 if fewer than N addresses are found
     #[arg(long = "at-least", value_name = "N", default_value_t = 0)]
     at_least: usize,
 
-    /// List the providers of this build
+    /// List the providers included in this build
     #[arg(long)]
     providers: bool,
 
@@ -93,7 +93,7 @@ struct Shape {
     #[arg(long)]
     json: bool,
 
-    /// Say why each instance was used or left out, and which call returned it
+    /// Show why each instance was kept or dropped, and which API call returned it
     #[arg(long)]
     explain: bool,
 
@@ -172,7 +172,7 @@ impl Discover {
         };
         if count.answered > 0 && count.found < self.at_least {
             let (found, wanted) = (count.found, self.at_least);
-            let text = format!("too few: {found} found, at least {wanted} asked for");
+            let text = format!("too few addresses: {found} found, at least {wanted} required");
             world.out.problem(text);
         }
         Ok(count.code(self.at_least))
@@ -196,7 +196,7 @@ impl Discover {
         match self.words.iter().skip(1).find(|word| word.starts_with('-')) {
             Some(word) => {
                 let option = word.split('=').next().unwrap_or_default();
-                let text = format!("{option} stands behind a string; options go before the first");
+                let text = format!("{option} must come before the first provider string");
                 Err(Failure::misuse(text))
             }
             None => Ok(()),
@@ -215,7 +215,7 @@ impl Discover {
         ];
         match beside.iter().find(|(is_set, _)| *is_set) {
             Some((_, flag)) => {
-                let text = format!("{flag} does not go with `addrs`; leave that word out");
+                let text = format!("{flag} cannot be used with `addrs`; remove one of them");
                 Err(Failure::misuse(text))
             }
             None => Ok(()),

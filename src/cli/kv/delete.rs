@@ -6,17 +6,17 @@ use crate::cli::{Failure, World};
 
 /// Delete a key, or all keys below a prefix
 ///
-/// Deleting a key that does not exist is a success.
+/// Deleting a key that does not exist is not an error.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  quorate kv delete app/mode\n  quorate kv delete -recurse app/"
 )]
 pub(in crate::cli) struct Delete {
-    /// The key; with -recurse the prefix
+    /// The key, or a prefix with -recurse
     #[arg(value_name = "KEY_OR_PREFIX")]
     args: Vec<String>,
 
-    /// Delete only if the key still has the index of -modify-index
+    /// Delete only if the key's modify index still equals -modify-index
     #[arg(long)]
     cas: bool,
 

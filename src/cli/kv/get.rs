@@ -23,7 +23,7 @@ const NAME_WIDTH: usize = 17;
     reason = "each is an option of the command, and they combine"
 )]
 pub(in crate::cli) struct Get {
-    /// The key; with -recurse or -keys the prefix
+    /// The key, or a prefix with -recurse or -keys
     #[arg(value_name = "KEY_OR_PREFIX")]
     args: Vec<String>,
 
@@ -43,7 +43,7 @@ pub(in crate::cli) struct Get {
     #[arg(long)]
     recurse: bool,
 
-    /// With -keys, cut each key after this text, and list each result once
+    /// With -keys, truncate each key after this separator and remove duplicates
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
 

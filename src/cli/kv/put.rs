@@ -10,8 +10,8 @@ use crate::config::WRITE_BYTES_MAX;
 
 /// Write a key
 ///
-/// DATA is the value itself, @FILE for the content of a file, or - for standard input; without it
-/// the value is empty.
+/// DATA is the value itself, @FILE for the content of a file, or - for standard input. If it is
+/// omitted, the value is empty.
 #[derive(Debug, clap::Args)]
 #[command(override_usage = "quorate kv put [OPTIONS] <KEY> [DATA]")]
 #[command(after_help = "Examples:\n  quorate kv put app/mode blue\n  \
@@ -27,8 +27,8 @@ pub(in crate::cli) struct Put {
     #[arg(long)]
     base64: bool,
 
-    /// Write only if the key still has the index of -modify-index; with 0, only if the key does not
-    /// exist
+    /// Write only if the key's modify index still equals -modify-index; with 0, only if the key
+    /// does not exist
     #[arg(long)]
     cas: bool,
 
@@ -40,15 +40,15 @@ pub(in crate::cli) struct Put {
     #[arg(long, value_name = "INDEX", default_value_t = 0)]
     modify_index: u64,
 
-    /// Write only if the session of -session can lock the key
+    /// Write only if the session given in -session can lock the key
     #[arg(long, conflicts_with_all = ["release", "cas"])]
     acquire: bool,
 
-    /// Unlock the key, if the session of -session holds it
+    /// Unlock the key, if the session given in -session holds it
     #[arg(long, conflicts_with = "cas")]
     release: bool,
 
-    /// Id of a session, for -acquire and -release
+    /// ID of a session, for -acquire and -release
     #[arg(long, value_name = "ID")]
     session: Option<String>,
 

@@ -38,7 +38,7 @@ pub(in crate::cli) struct Export {
     agent: AgentOptions,
 }
 
-/// Write exported keys
+/// Import keys from the JSON that `kv export` prints
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  quorate kv import @app.json\n  \
                         quorate kv export app/ | quorate kv import -prefix=copy/ -")]
@@ -47,7 +47,7 @@ pub(in crate::cli) struct Import {
     #[arg(value_name = "DATA")]
     args: Vec<String>,
 
-    /// Folder to put the keys into
+    /// Prefix to import the keys under
     #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
 
@@ -127,7 +127,7 @@ impl Import {
 
 fn text_of(bytes: &[u8]) -> Result<String, String> {
     if u64::try_from(bytes.len()) == Ok(IMPORT_BYTES_MAX) {
-        return Err("The data has 1 GiB or more; import it in parts".to_owned());
+        return Err("The data is 1 GiB or larger; import it in parts".to_owned());
     }
     quorate_providers::decode_text(bytes).map_err(|error| format!("The data {error}"))
 }

@@ -35,9 +35,9 @@ const RETRY: Duration = Duration::from_secs(1);
 pub(super) enum LockError {
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("{0} is in use as another kind of key; give the same -n everywhere, or another prefix")]
+    #[error("{0} is in use as another kind of key; use the same -n everywhere, or another prefix")]
     OtherKind(String),
-    #[error("the semaphore has the limit {0}; give -n={0}, or another prefix")]
+    #[error("the semaphore has a limit of {0}; use -n={0}, or another prefix")]
     OtherLimit(usize),
     #[error("the session has ended")]
     SessionEnded,

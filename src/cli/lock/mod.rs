@@ -29,11 +29,11 @@ pub(super) struct Lock {
     #[arg(value_name = "PREFIX PROGRAM")]
     args: Vec<String>,
 
-    /// Exit with 2 if the program fails
+    /// Exit with code 2 if the program fails
     #[arg(long)]
     child_exit_code: bool,
 
-    /// How many programs may hold the lock at once; the same for all of them
+    /// Maximum number of concurrent lock holders; all holders must use the same value
     #[arg(
         short = 'n',
         value_name = "COUNT",
@@ -42,7 +42,8 @@ pub(super) struct Lock {
     )]
     limit: i64,
 
-    /// How often a failed check of the lock is repeated, a second apart, before it counts as lost
+    /// Number of times to retry a failed lock check, one second apart, before the lock is
+    /// considered lost
     #[arg(long, value_name = "COUNT", default_value_t = 3)]
     monitor_retry: u32,
 
@@ -55,7 +56,7 @@ pub(super) struct Lock {
     )]
     name: String,
 
-    /// Give the program this command's standard input
+    /// Pass standard input to the program
     #[arg(long)]
     pass_stdin: bool,
 
@@ -64,7 +65,7 @@ pub(super) struct Lock {
         default_missing_value = "true", require_equals = true)]
     shell: bool,
 
-    /// Longest wait for the lock, such as 30s [default: no limit]
+    /// Maximum time to wait for the lock, such as 30s [default: no limit]
     #[arg(long, value_name = "DURATION", alias = "try", value_parser = parse_duration)]
     timeout: Option<Duration>,
 

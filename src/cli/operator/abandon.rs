@@ -6,11 +6,11 @@ use crate::cli::connect::AgentOptions;
 use crate::cli::{Failure, World};
 use crate::http::AbandonedJson;
 
-/// End a bootstrap that waits for servers that are lost for good
+/// Abandon a bootstrap that is waiting for permanently lost servers
 ///
-/// For a server whose `info` shows `founding-blocked`: it promised to form a cluster with servers
-/// that were lost at that moment. If they come back, their data belong to a cluster that never
-/// existed. Other servers with the same promise that hear of this are released too.
+/// Use this on a server whose `info` shows `founding-blocked`: it agreed to bootstrap a cluster
+/// with servers that were then lost. If they return, their data belongs to a cluster that never
+/// formed. Other servers in the same bootstrap abandon it too when they learn of this.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Abandon {
     #[command(flatten)]
@@ -26,7 +26,7 @@ impl Abandon {
         let asked = client.put(path, "", &[], Bytes::new()).await;
         let abandoned: AbandonedJson = asked
             .and_then(|got| got.json())
-            .map_err(Failure::context("Error abandoning the founding"))?;
+            .map_err(Failure::context("Error abandoning the bootstrap"))?;
         let AbandonedJson {
             cluster,
             others,
@@ -34,17 +34,17 @@ impl Abandon {
         } = abandoned;
         world
             .out
-            .line(format!("Abandoned the founding of cluster {cluster}"));
+            .line(format!("Abandoned the bootstrap of cluster {cluster}"));
         if wipes_raft {
             world
                 .out
-                .line("The agent starts again to wipe what raft held for it");
+                .line("The agent is restarting to delete that cluster's raft data");
         }
         if !others.is_empty() {
             let names = others.join(", ");
             world.out.line(format!(
-                "Its other members: {names}. Those that hear of it let go, too; run this command on \
-                 each that still says founding-blocked"
+                "Its other members: {names}. They abandon it too when they learn of this; run this \
+                 command on any that still reports founding-blocked"
             ));
         }
         Ok(())

@@ -10,7 +10,7 @@ use crate::http::{
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 
-/// Show the settings of autopilot
+/// Show the autopilot configuration
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct GetConfig {
     #[command(flatten)]
@@ -36,9 +36,9 @@ impl GetConfig {
     }
 }
 
-/// Change the settings of autopilot
+/// Change the autopilot configuration
 ///
-/// Settings that are not given stay as they are.
+/// Omitted settings are left unchanged.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate operator autopilot set-config -min-quorum=3")]
 pub(in crate::cli) struct SetConfig {
@@ -47,11 +47,11 @@ pub(in crate::cli) struct SetConfig {
         default_missing_value = "true")]
     cleanup_dead_servers: Option<bool>,
 
-    /// A server with an older last contact is unhealthy
+    /// Maximum time without contact with the leader before a server is considered unhealthy
     #[arg(long, value_name = "DURATION")]
     last_contact_threshold: Option<GoDuration>,
 
-    /// A server that is behind by more log entries is unhealthy
+    /// Maximum number of log entries that a server may lag before it is considered unhealthy
     #[arg(long, value_name = "COUNT")]
     max_trailing_logs: Option<u64>,
 
@@ -63,15 +63,15 @@ pub(in crate::cli) struct SetConfig {
     #[arg(long, value_name = "DURATION")]
     server_stabilization_time: Option<GoDuration>,
 
-    /// Belongs to Consul Enterprise: stored without effect
+    /// Consul Enterprise feature: stored but ignored
     #[arg(long, hide = true)]
     redundancy_zone_tag: Option<String>,
 
-    /// Belongs to Consul Enterprise: stored without effect
+    /// Consul Enterprise feature: stored but ignored
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     disable_upgrade_migration: Option<bool>,
 
-    /// Belongs to Consul Enterprise: stored without effect
+    /// Consul Enterprise feature: stored but ignored
     #[arg(long, hide = true)]
     upgrade_version_tag: Option<String>,
 

@@ -6,7 +6,7 @@ use crate::cli::table::columns;
 use crate::cli::{Failure, World};
 use crate::http::{RaftConfigurationJson, RaftServerJson};
 
-/// List the servers of the raft configuration
+/// List the servers in the raft configuration
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ListPeers {
     #[command(flatten)]

@@ -17,10 +17,10 @@ pub(super) enum Operator {
     /// Show and change autopilot's settings, and show server health
     #[command(subcommand, arg_required_else_help = true)]
     Autopilot(Autopilot),
-    /// End a bootstrap that cannot finish
+    /// Abandon a bootstrap that cannot finish
     #[command(subcommand, arg_required_else_help = true)]
     Bootstrap(Bootstrap),
-    /// Count what the catalogue contains
+    /// Show catalogue usage statistics
     #[command(subcommand, arg_required_else_help = true)]
     Usage(Usage),
 }

@@ -7,7 +7,7 @@ use crate::cli::{Failure, World};
 
 /// Remove a server from the raft configuration
 ///
-/// For a server that is lost for good: it cannot join again with its present data. If it is alive
+/// Use this for a permanently lost server: it cannot rejoin with its existing data. If it is alive
 /// or comes back, it stops with the code `removed`. To let it come back later, use `leave` instead.
 /// The command is refused if the remaining servers would have no quorum.
 #[derive(Debug, clap::Args)]
@@ -15,11 +15,11 @@ use crate::cli::{Failure, World};
     after_help = "Example:\n  quorate operator raft remove-peer -id=8a0c4f7e-1111-2222-3333-444455556666"
 )]
 pub(in crate::cli) struct RemovePeer {
-    /// Address of the server, with its port 8300
+    /// Raft address of the server, as IP:port (usually port 8300)
     #[arg(long, value_name = "ADDRESS")]
     address: Option<String>,
 
-    /// Id of the server: its node id or its raft id
+    /// ID of the server: its node ID or raft ID
     #[arg(long, value_name = "ID")]
     id: Option<String>,
 
@@ -59,10 +59,10 @@ impl RemovePeer {
     }
 }
 
-/// Hand leadership to another server
+/// Transfer leadership to another server
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct TransferLeader {
-    /// Id of the new leader: its node id or its raft id [default: the server with the longest log]
+    /// ID of the new leader: its node ID or raft ID [default: the server with the longest log]
     #[arg(long, value_name = "ID")]
     id: Option<String>,
 

@@ -10,10 +10,10 @@ use crate::agent::recover::{self, Plan};
 use crate::cli::{Failure, World};
 use crate::raft::offline::StoredPeer;
 
-/// Make a stopped server the first one of a new cluster with its data
+/// Recover from quorum loss by creating a new cluster from a stopped server's data
 ///
-/// For a cluster that has lost its quorum for good. Run it with --plan on every remaining server,
-/// and with --apply on the one that has the most data.
+/// Use this only if quorum is permanently lost. Run it with --plan on every remaining server, and
+/// with --apply on the one that has the most data.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate operator raft recover -data-dir=/opt/quorate --plan")]
 pub(in crate::cli) struct Recover {
@@ -21,11 +21,11 @@ pub(in crate::cli) struct Recover {
     #[arg(long, value_name = "PATH")]
     data_dir: Option<PathBuf>,
 
-    /// Show what is there, what would be lost and what would be done; change nothing
+    /// Show the server's state, what would be lost and the planned steps, without changing anything
     #[arg(long)]
     plan: bool,
 
-    /// Carry it out
+    /// Perform the recovery
     #[arg(long)]
     apply: bool,
 }
@@ -37,12 +37,13 @@ impl Recover {
             Failure::new(format!("Error recovering: {}", chain(&error)))
         };
         let Some(dir) = self.data_dir.filter(|dir| !dir.as_os_str().is_empty()) else {
-            let text = "Error recovering: -data-dir is required, the data directory of the server";
+            let text = "Error recovering: -data-dir is required; set it to the server's data \
+                        directory";
             return Err(Failure::misuse(text));
         };
         if self.plan == self.apply {
-            let text = "Error recovering: give either --plan, to see what is there and what would \
-                        be lost and done, or --apply, to do it";
+            let text = "Error recovering: specify either --plan to preview the recovery, or \
+                        --apply to perform it";
             return Err(Failure::misuse(text));
         }
         let plan = recover::plan(&dir).map_err(fail)?;
@@ -58,7 +59,7 @@ impl Recover {
             done.from, done.to
         ));
         world.out.line(format!(
-            "What was changed is kept in {}",
+            "The previous data is backed up in {}",
             done.backup.display()
         ));
         world
@@ -73,8 +74,8 @@ fn describe(plan: &Plan) -> Vec<String> {
     if let Some(cluster) = plan.begun {
         lines.push(String::new());
         lines.push(format!(
-            "A recovery to cluster {cluster} was begun and not finished. --apply finishes it, and so \
-             does the next start of the agent"
+            "A recovery to cluster {cluster} was interrupted. Run --apply or start the agent to \
+             finish it"
         ));
         return lines;
     }
@@ -94,7 +95,7 @@ fn facts(plan: &Plan) -> Vec<String> {
         (None, _) => "nothing is known to be committed".to_owned(),
         (Some(index), 0) => format!("all known to be committed, up to index {index}"),
         (Some(index), beyond) => {
-            format!("known to be committed up to index {index}; {beyond} beyond")
+            format!("known to be committed up to index {index}; {beyond} more may be uncommitted")
         }
     };
     let mut lines = vec![
@@ -108,7 +109,7 @@ fn facts(plan: &Plan) -> Vec<String> {
     ];
     if stored.is_torn {
         lines.push(
-            "Torn tail:      the log ends in half an entry, which was never acknowledged"
+            "Torn tail:      the log ends in a partial entry, which was never acknowledged"
                 .to_owned(),
         );
     }
@@ -133,12 +134,13 @@ fn losses(plan: &Plan) -> Vec<String> {
         String::new(),
         "What will be lost:".to_owned(),
         format!("  the votes of {}", others.join(", ")),
-        format!("  whatever was acknowledged behind index {last}, which only they had"),
+        format!("  any writes acknowledged after index {last}, which only those servers stored"),
     ];
     let kept = match plan.uncertain() {
-        0 => "What will be kept: every entry that is here".to_owned(),
+        0 => "What will be kept: every entry on this server".to_owned(),
         beyond => format!(
-            "What will be kept: every entry that is here, also the {beyond} that may or may not have \
+            "What will be kept: every entry on this server, including the {beyond} that may or may \
+             not have \
              been acknowledged"
         ),
     };
@@ -151,13 +153,12 @@ fn actions(plan: &Plan) -> Vec<String> {
         String::new(),
         "What --apply will do:".to_owned(),
         format!(
-            "  keep a copy of raft's data and of the records in {}",
+            "  back up the raft data and the record files in {}",
             plan.backup.display()
         ),
-        "  give the cluster a new id, so that agents of the old one are refused at every door"
-            .to_owned(),
+        "  give the cluster a new id, so that agents of the old one are rejected".to_owned(),
         format!(
-            "  make {} its only voter, with all that is here",
+            "  make {} its only voter, keeping all of its data",
             plan.own.peer.name
         ),
     ]
@@ -166,13 +167,14 @@ fn actions(plan: &Plan) -> Vec<String> {
 fn advice() -> Vec<String> {
     [
         "",
-        "Before: make sure that the other voters are gone for good. A majority of them that still \
-         runs goes on as the old cluster.",
-        "If more than one server is left, run --plan on each. Take the one whose last entry has the \
-         highest term, and among those the highest index. Apply there and nowhere else.",
-        "After: every other server starts with an empty data directory and joins. One that comes \
-         back with its old disk is refused and keeps its data, until it does so too. A client forgets \
-         the old cluster when it starts without the file cluster.record in its data directory.",
+        "Before: make sure that the other voters are permanently gone. If a majority of them is \
+         still running, it continues as the old cluster.",
+        "If more than one server is left, run --plan on each. Choose the one whose last entry has \
+         the \
+         highest term, and among those the highest index. Run --apply only on that server.",
+        "After: start every other server with an empty data directory and let it join. A server \
+         that still has its old data keeps it, but is rejected. On each client, delete \
+         cluster.record from the data directory and restart the agent.",
     ]
     .map(str::to_owned)
     .to_vec()

@@ -14,15 +14,15 @@ use crate::http::{Client, ClientError};
 /// Count services, their instances, and nodes
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Instances {
-    /// Only ordinary services, which Consul calls billable
+    /// Count only ordinary services, which Consul calls billable
     #[arg(long, conflicts_with = "connect")]
     billable: bool,
 
-    /// Only proxies and gateways of a service mesh
+    /// Count only service mesh proxies and gateways
     #[arg(long)]
     connect: bool,
 
-    /// Accepted without effect: a cluster has one datacenter
+    /// Ignored: a cluster has one datacenter
     #[arg(long = "all-datacenters", hide = true)]
     _all_datacenters: bool,
 

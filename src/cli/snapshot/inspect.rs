@@ -22,11 +22,11 @@ pub(in crate::cli) struct Inspect {
     #[command(flatten)]
     format: Format,
 
-    /// Also show the space that keys take, by prefix
+    /// Also show key-value storage usage by key prefix
     #[arg(long)]
     kvdetails: bool,
 
-    /// Number of path segments in those prefixes [default: 2]
+    /// Number of path segments in each key prefix [default: 2]
     #[arg(long, value_name = "N")]
     kvdepth: Option<usize>,
 

@@ -18,7 +18,7 @@ pub(in crate::cli) struct Save {
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Add to the file's name, separated by commas: version, dc, node, status
+    /// Comma-separated values to append to the file name: version, dc, node, status
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     append_filename: Vec<String>,
 
@@ -35,7 +35,7 @@ impl Save {
         let is_known = |fact: &String| ["version", "dc", "node", "status"].contains(&fact.as_str());
         if !self.append_filename.iter().all(is_known) {
             return Err(Failure::new(
-                "-append-filename takes version, dc, node and status",
+                "-append-filename accepts only version, dc, node and status",
             ));
         }
         let client = self.agent.client(&world.env)?;

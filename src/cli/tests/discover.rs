@@ -160,21 +160,21 @@ async fn help_for_each_provider_comes_from_its_tables() {
 async fn a_command_that_makes_no_sense_is_refused() {
     for (args, text) in [
         (&["discover"][..], "STRING"),
-        (&["discover", "-timeout=0", "a=b"], "longer than zero"),
+        (&["discover", "-timeout=0", "a=b"], "greater than zero"),
         (&["discover", "-timeout=5", "a=b"], "has no unit"),
         (&["discover", "-at-least=x", "a=b"], "at-least"),
         (
             &["discover", "-json", "addrs", "a=b"],
-            "-json does not go with",
+            "-json cannot be used with",
         ),
         (&["discover", "-chek", "a=b"], "did you mean -check?"),
         (
             &["discover", "provider=static addrs=a", "-timeout=5s"],
-            "-timeout stands behind a string",
+            "-timeout must come before",
         ),
         (
             &["discover", "provider=static", "addrs=a", "-json"],
-            "-json stands behind a string",
+            "-json must come before",
         ),
         // As with go-discover, a flag after `addrs` is part of the string.
         (&["discover", "addrs", "-q", "a=b"], "a word without `=`"),

@@ -17,10 +17,10 @@ async fn all_mistakes_in_flags_are_reported_at_once_with_one_line_each() {
         "-namespace=team",
     ];
     let lines = "\
-invalid value \"x\" for flag -port: invalid digit found in string; write a whole number
+invalid value \"x\" for flag -port: invalid digit found in string; expected an integer
 flag provided but not defined: -nmae; did you mean -name?
-invalid value \"b\" for flag -meta: write NAME=VALUE
-invalid value \"team\" for flag -namespace: namespaces and partitions belong to Consul Enterprise; remove the flag
+invalid value \"b\" for flag -meta: expected NAME=VALUE
+invalid value \"team\" for flag -namespace: namespaces and partitions are Consul Enterprise features; remove the flag
 ";
     assert_eq!(run_alone(&args).await, failed(lines));
     let args = [

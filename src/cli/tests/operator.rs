@@ -59,17 +59,17 @@ async fn an_abandoned_founding_is_named_with_those_who_may_be_bound_by_it() {
     let served = serve_fake().await;
     let abandon = ["operator", "bootstrap", "abandon"];
     let text = "\
-Abandoned the founding of cluster 00000000-0000-0000-0000-00000000000d
-The agent starts again to wipe what raft held for it
-Its other members: s2, s3. Those that hear of it let go, too; run this command on each that still \
-says founding-blocked
+Abandoned the bootstrap of cluster 00000000-0000-0000-0000-00000000000d
+The agent is restarting to delete that cluster's raft data
+Its other members: s2, s3. They abandon it too when they learn of this; run this command on any \
+that still reports founding-blocked
 ";
     assert_eq!(run(&served, &abandon).await, done(text));
     assert_eq!(served.node.calls(), ["abandon"]);
 
     let why = "there is nothing to abandon: this server takes part in no unfinished bootstrap";
     served.node.fail(NodeError::Failed(why.to_owned()));
-    let text = format!("Error abandoning the founding: Unexpected response code: 500 ({why})\n");
+    let text = format!("Error abandoning the bootstrap: Unexpected response code: 500 ({why})\n");
     assert_eq!(run(&served, &abandon).await, failed(&text));
 }
 

@@ -4,27 +4,27 @@ use super::{check_word, save};
 use crate::cli::{Failure, World};
 use crate::tls::make::Ca;
 
-/// Make a CA: DOMAIN-agent-ca.pem for every agent, and DOMAIN-agent-ca-key.pem, which you keep to
-/// yourself
+/// Create a CA: DOMAIN-agent-ca.pem for every agent, and DOMAIN-agent-ca-key.pem, which must be
+/// kept secret
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Create {
-    /// How long it is valid, in days
+    /// Validity period in days
     #[arg(long, value_name = "DAYS", default_value_t = 1825)]
     days: u32,
 
-    /// Domain of the cluster, with which the file names begin
+    /// Domain of the cluster, also used as the file name prefix
     #[arg(long, value_name = "DOMAIN", default_value = "consul")]
     domain: String,
 
-    /// Name of the CA [default: a unique one]
+    /// Common name of the CA [default: a unique name]
     #[arg(long = "common-name", value_name = "NAME")]
     common_name: Option<String>,
 
-    /// Accepted without effect: it names the trust domain of a service mesh
+    /// Ignored: it names the trust domain of a service mesh
     #[arg(long = "cluster-id", hide = true)]
     _cluster_id: Option<String>,
 
-    /// Allow it to sign only for names in the domain and for localhost
+    /// Restrict the CA to names in the domain and localhost
     #[arg(long = "name-constraint")]
     name_constraint: bool,
 
@@ -41,7 +41,7 @@ impl Create {
             domains.extend([self.domain.clone(), "localhost".to_owned()]);
         } else if !domains.is_empty() {
             return Err(Failure::new(
-                "-additional-name-constraint is for use with -name-constraint",
+                "-additional-name-constraint requires -name-constraint",
             ));
         }
         let unique = || format!("Quorate Agent CA {:032x}", rand::random::<u128>());

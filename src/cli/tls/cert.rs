@@ -13,18 +13,18 @@ const DOMAIN: &str = "#DOMAIN#";
 /// in any real directory.
 const NUMBERS: u32 = 100_000;
 
-/// Make a certificate and its key: DC-server-DOMAIN-N.pem or DC-client-DOMAIN-N.pem, and -key.pem
+/// Create a certificate and its key: DC-server-DOMAIN-N.pem or DC-client-DOMAIN-N.pem, and -key.pem
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Create {
-    /// For a server
+    /// Create a server certificate
     #[arg(long)]
     server: bool,
 
-    /// For a client
+    /// Create a client agent certificate
     #[arg(long)]
     client: bool,
 
-    /// For commands and other clients of the API
+    /// Create a certificate for the CLI and other API clients
     #[arg(long)]
     cli: bool,
 
@@ -44,19 +44,19 @@ pub(in crate::cli) struct Create {
     #[arg(long, value_name = "DOMAIN", default_value = "consul")]
     domain: String,
 
-    /// How long it is valid, in days
+    /// Validity period in days
     #[arg(long, value_name = "DAYS", default_value_t = 365)]
     days: u32,
 
-    /// With -server: also for the name NODE.server.DC.DOMAIN
+    /// With -server: add the DNS name NODE.server.DC.DOMAIN
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
 
-    /// Another DNS name; may be repeated
+    /// Additional DNS name; may be repeated
     #[arg(long = "additional-dnsname", value_name = "NAME")]
     dns_names: Vec<String>,
 
-    /// Another address; may be repeated
+    /// Additional address; may be repeated
     #[arg(long = "additional-ipaddress", value_name = "IP")]
     addresses: Vec<IpAddr>,
 }
@@ -93,7 +93,7 @@ impl Create {
         if self.server {
             world.out.problem(
                 "==> WARNING: anyone with the key of a server can become a server and read \
-                 and change all state; give it to that server alone",
+                 and change all state; copy it only to that server",
             );
         }
         world.out.line(format!(

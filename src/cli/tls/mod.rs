@@ -15,10 +15,10 @@ use crate::tls::make::Made;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Tls {
-    /// Make the CA, which signs the agents' certificates
+    /// Create the CA, which signs the agents' certificates
     #[command(subcommand, arg_required_else_help = true)]
     Ca(Ca),
-    /// Make certificates that the CA signs
+    /// Create certificates signed by the CA
     #[command(subcommand, arg_required_else_help = true)]
     Cert(Cert),
 }
@@ -68,7 +68,7 @@ fn save(made: &Made, stem: &str, world: &mut World) -> Result<(), Failure> {
             file.write_all(text.as_bytes())?;
             file.sync_all()
         });
-        written.map_err(|error| Failure::new(format!("write {name}: {error}")))?;
+        written.map_err(|error| Failure::new(format!("Error writing {name}: {error}")))?;
     }
     world.out.line(format!("==> Saved {certificate}"));
     world.out.line(format!("==> Saved {key}"));
@@ -80,7 +80,7 @@ fn check_word(option: &str, text: &str) -> Result<(), Failure> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.is_empty() || text.starts_with('.') || !text.chars().all(is_good) {
         return Err(Failure::new(format!(
-            "-{option} {text:?} has other characters than letters, digits, -, _ and ."
+            "-{option} {text:?} may contain only letters, digits, -, _ and ."
         )));
     }
     Ok(())

@@ -12,12 +12,12 @@ use crate::config::http::UNIX;
 use crate::config::{ApiAddress, ConfigError};
 
 settings! {
-    /// IP address that gossip and the server port listen on. With -dev, 127.0.0.1. All addresses
-    /// may be templates such as {{ GetPrivateIP }} or {{ GetInterfaceIP "eth0" }}.
+    /// IP address that gossip and the server port listen on. Defaults to 127.0.0.1 with -dev. All
+    /// addresses may be templates such as {{ GetPrivateIP }} or {{ GetInterfaceIP "eth0" }}.
     "bind_addr" => bind_addr = bind_addr, flag("bind"), default("0.0.0.0"), dev("127.0.0.1");
 
-    /// IP address at which other agents reach this one. Without it, bind_addr; if that is 0.0.0.0,
-    /// the machine's only private IPv4 address; if ::, its only public IPv6 address.
+    /// IP address at which other agents reach this one. Defaults to bind_addr. If that is 0.0.0.0,
+    /// the machine's only private IPv4 address is used; if it is ::, its only public IPv6 address.
     "advertise_addr" => advertise_addr = advertise_addr, flag("advertise");
 
     /// IPv4 address that the catalogue shows as lan_ipv4, if it differs from advertise_addr.
@@ -28,20 +28,20 @@ settings! {
     "advertise_addr_ipv6" => tagged_addresses = |it| tag(it, "lan_ipv6"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("lan_ipv6")));
 
-    /// Address of this node for other networks, which the catalogue shows as wan. Without it,
+    /// Address of this node for other networks, which the catalogue shows as wan. Defaults to
     /// advertise_addr.
     "advertise_addr_wan" => tagged_addresses = |it| tag(it, "wan"),
         flag("advertise-wan"), written_as_string, show(|c| json!(c.tagged_addresses.get("wan")));
 
-    /// The same, shown as wan_ipv4.
+    /// IPv4 address for other networks, which the catalogue shows as wan_ipv4.
     "advertise_addr_wan_ipv4" => tagged_addresses = |it| tag(it, "wan_ipv4"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("wan_ipv4")));
 
-    /// The same, shown as wan_ipv6.
+    /// IPv6 address for other networks, which the catalogue shows as wan_ipv6.
     "advertise_addr_wan_ipv6" => tagged_addresses = |it| tag(it, "wan_ipv6"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("wan_ipv6")));
 
-    /// More addresses of this node for the catalogue, with names of your choice.
+    /// Additional addresses of this node for the catalogue, with names of your choice.
     "tagged_addresses" => tagged_addresses = tagged_addresses;
 
     /// IP addresses that the HTTP API and DNS listen on, separated by spaces.
@@ -49,39 +49,39 @@ settings! {
         flag("client"), default("127.0.0.1"), written_as_string,
         show(|c| json!(joined(&c.client_addrs)));
 
-    /// IP address that gossip listens on. Without it, bind_addr.
+    /// IP address that gossip listens on. Defaults to bind_addr.
     "serf_lan" => serf_lan_addr = |it| it.template(parse_ip),
         flag("serf-lan-bind"), show(|c| json!(c.gossip_bind().ip()));
 
-    /// Port for requests and raft between agents. 0: any free port.
+    /// Port for RPC and raft traffic between agents. 0 picks a free port.
     "ports.server" => ports.server, flag("server-port"), default("8300");
 
-    /// Port for gossip, over TCP and UDP. 0: any free port.
+    /// Port for gossip, over TCP and UDP. 0 picks a free port.
     "ports.serf_lan" => ports.serf_lan, flag("serf-lan-port"), default("8301");
 
-    /// Port for the HTTP API. -1: none. 0: any free port.
+    /// Port for the HTTP API. -1 disables it. 0 picks a free port.
     "ports.http" => ports.http = optional_port,
         flag("http-port"), default("8500"), show(|c| json!(c.ports.http.map_or(-1, i32::from)));
 
-    /// Port for the HTTP API over TLS. -1: none. Needs cert_file and key_file in tls.https or
+    /// Port for the HTTP API over TLS. -1 disables it. Needs cert_file and key_file in tls.https or
     /// tls.defaults.
     "ports.https" => https_port = https_port,
         flag("https-port"), default("-1"), show(|c| json!(c.https_port.map_or(-1, i32::from)));
 
-    /// Port for DNS, over UDP and TCP. -1: none. 0: any free port.
+    /// Port for DNS, over UDP and TCP. -1 disables it. 0 picks a free port.
     "ports.dns" => dns.port = optional_port,
         flag("dns-port"), default("8600"), show(|c| json!(c.dns.port.map_or(-1, i32::from)));
 
     /// IP addresses that the HTTP API listens on, and unix sockets such as unix:///run/consul.sock,
-    /// separated by spaces. Without it, client_addr.
+    /// separated by spaces. Defaults to client_addr.
     "addresses.http" => http_addrs = |it| it.template(parse_api),
         written_as_string, show(|c| json!(joined(&c.api_addrs(false))));
 
-    /// The same for the API over TLS.
+    /// Like addresses.http, for the HTTPS API.
     "addresses.https" => https_addrs = |it| it.template(parse_api),
         written_as_string, show(|c| json!(joined(&c.api_addrs(true))));
 
-    /// IP addresses that DNS listens on, separated by spaces. Without it, client_addr.
+    /// IP addresses that DNS listens on, separated by spaces. Defaults to client_addr.
     "addresses.dns" => dns.addrs = dns_addrs,
         written_as_string, show(|c| json!(joined(&c.dns.addrs)));
 }
@@ -103,7 +103,7 @@ fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
     let given = it.template(|text| {
         let addr = parse_ip(text)?;
         if addr.is_unspecified() {
-            let why = "is no address that others can reach: Advertise address cannot be \
+            let why = "is not reachable by other agents: Advertise address cannot be \
                        0.0.0.0, :: or [::]";
             return Err(why.to_owned());
         }
@@ -151,7 +151,7 @@ fn choose_advertise(it: &mut Reader<'_>, bind: IpAddr) -> IpAddr {
     it.report.error(ConfigError::Address {
         text,
         hint: format!(
-            "bind_addr is {bind}, so others need to be told which address to use{listed}: \
+            "bind_addr is {bind}, so an advertise address is required{listed}: \
              please configure one with 'bind' and/or 'advertise'"
         ),
     });
@@ -176,7 +176,7 @@ fn tag(it: &mut Reader<'_>, name: &str) -> Option<BTreeMap<String, String>> {
 fn tagged_addresses(it: &mut Reader<'_>) -> Option<BTreeMap<String, String>> {
     let mut all = it.map(|name, addr| {
         if name.contains(char::is_whitespace) {
-            return Err(format!("has a name with a blank, {name:?}"));
+            return Err(format!("has a name that contains whitespace: {name:?}"));
         }
         Ok(addr.to_owned())
     })?;
@@ -188,7 +188,7 @@ fn tagged_addresses(it: &mut Reader<'_>) -> Option<BTreeMap<String, String>> {
 fn client_addrs(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
     if it.text().is_none() {
         it.report
-            .warn("client_addr is empty: there is neither an HTTP API nor DNS");
+            .warn("client_addr is empty: the HTTP API and DNS are disabled");
     }
     it.template(parse_ips)
 }
@@ -214,7 +214,7 @@ fn https_port(it: &mut Reader<'_>) -> Option<u16> {
         (None, None) => it.refuse(it.value()?, LACKS),
         (None, Some(_)) => it
             .report
-            .warn(format!("nothing is served over HTTPS: ports.https {LACKS}")),
+            .warn(format!("HTTPS is disabled: ports.https {LACKS}")),
     }
     Some(port)
 }
@@ -244,7 +244,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
                 from: if key == *other_key {
                     "0.0.0.0 and :: include the other addresses; list only one".to_owned()
                 } else {
-                    format!("give {key} or {other_key} another port")
+                    format!("change {key} or {other_key}")
                 },
             });
         }

@@ -13,25 +13,25 @@ const SIZES_PAGE: &str =
     "https://developer.hashicorp.com/consul/docs/reference/architecture/capacity";
 
 settings! {
-    /// Run as a server, which stores the state and takes part in consensus. Without it, the agent
-    /// is a client.
+    /// Run as a server, which stores the state and takes part in consensus. Otherwise the agent is
+    /// a client.
     "server" => mode = |it| it.is_on().then_some(Mode::Server),
         flag("server"), default("false"), dev("true");
 
-    /// Number of servers that create the cluster together, the same on each of them. 0: this server
-    /// creates no cluster and waits to be added to one. 1: this server creates a cluster alone,
-    /// after every address in retry_join has answered; -bootstrap does not wait for silent
+    /// Number of servers that bootstrap the cluster together; must be the same on all of them. With
+    /// 0, this server waits to be added to an existing cluster. With 1, it bootstraps alone once
+    /// every address in retry_join has responded, whereas -bootstrap does not wait for unresponsive
     /// addresses.
     "bootstrap_expect" => bootstrap_expect = expected_servers,
         flag("bootstrap-expect"), default("0"),
         show(|c| json!(c.bootstrap_expect.unwrap_or_default()));
 
-    /// Create a cluster alone. Set it on one server of a cluster only.
+    /// Bootstrap a single-server cluster. Set this on at most one server per cluster.
     "bootstrap" => bootstrap, flag("bootstrap"), default("false");
 
-    /// What is needed to create a cluster: majority (more than half of all possible servers agree),
-    /// strict (in addition every listed address answers and no member is down), or open (as in
-    /// Consul: servers that don't answer are ignored).
+    /// Condition for bootstrapping a cluster: majority (more than half of all possible servers
+    /// agree), strict (in addition every listed address answers and no member is down), or open (as
+    /// in Consul: servers that don't answer are ignored).
     "bootstrap_safety" => bootstrap_safety = |it| it.parse(safety),
         flag("bootstrap-safety"), default("majority");
 }
@@ -43,7 +43,7 @@ fn expected_servers(it: &mut Reader<'_>) -> Option<u32> {
 }
 
 fn safety(word: &str) -> Result<BootstrapSafety, &'static str> {
-    BootstrapSafety::from_word(word).ok_or("is not known; take majority, strict or open")
+    BootstrapSafety::from_word(word).ok_or("is not valid; use majority, strict or open")
 }
 
 /// Checks the combination of these settings. Rules, order and messages are Consul's.
@@ -55,8 +55,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     match u32::try_from(number) {
         Ok(0) | Err(_) => {}
         Ok(1) => it.report.warn(
-            "bootstrap_expect is set to 1: this server founds a cluster alone, unless its \
-             sources list others that do not answer",
+            "bootstrap_expect is set to 1: this server bootstraps a cluster alone, unless its join \
+             sources list other servers that do not respond",
         ),
         Ok(expect) => warn_of_size(it, expect),
     }
@@ -81,7 +81,7 @@ fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number
         (
             is_alone && !is_server,
             "'bootstrap = true' requires 'server = true'".to_owned(),
-            format!("{why_alone}, {server}; give -server, or take {alone_key} away"),
+            format!("{why_alone}, {server}; add -server, or remove {alone_key}"),
         ),
         (
             number < 0,
@@ -96,17 +96,17 @@ fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number
         (
             has_many && !is_server,
             "'bootstrap_expect > 0' requires 'server = true'".to_owned(),
-            format!("{expect}, {server}; give -server, or take bootstrap_expect away"),
+            format!("{expect}, {server}; add -server, or remove bootstrap_expect"),
         ),
         (
             has_many && it.config.dev,
             "'bootstrap_expect > 0' not allowed in dev mode".to_owned(),
-            format!("{expect}, -dev; take one of them away"),
+            format!("{expect}, -dev; remove one of them"),
         ),
         (
             has_many && bootstrap,
             "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive".to_owned(),
-            format!("{expect}, {alone}; take bootstrap away"),
+            format!("{expect}, {alone}; remove bootstrap"),
         ),
     ];
     for (is_wrong, text, from) in rows {

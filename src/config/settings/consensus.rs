@@ -13,7 +13,7 @@ settings! {
         default("10240"), zero_is_default;
 
     /// Scales raft's timeouts, 1 to 10: a smaller value replaces a dead leader sooner, a larger one
-    /// tolerates slower machines and networks. With -dev, 1.
+    /// tolerates slower machines and networks. Defaults to 1 with -dev.
     "performance.raft_multiplier" => raft_multiplier = |it| it.number::<u8>(1..=10),
         default("5"), dev("1");
 
@@ -28,7 +28,7 @@ settings! {
     /// A server is unhealthy if it has not answered the leader for longer than this.
     "autopilot.last_contact_threshold" => autopilot.last_contact_threshold, default("200ms");
 
-    /// A server is unhealthy if it lacks more log entries than this.
+    /// A server is unhealthy if it trails the leader by more than this many log entries.
     "autopilot.max_trailing_logs" => autopilot.max_trailing_logs, default("250");
 
     /// Dead servers are not removed if fewer voters than this would remain.

@@ -7,10 +7,11 @@ use super::setting::Verdict::{Idle, Missing, Refused};
 use super::setting::{Setting, any, row};
 
 const NO_WAN: &str = "datacenters are independent: there is no WAN pool yet";
-const ENTERPRISE: &str = "it belongs to Consul Enterprise";
+const ENTERPRISE: &str = "it is a Consul Enterprise feature";
 const OWN_LOG: &str = "the raft log has its own format";
 const OVERRIDDEN: &str = "Consul overrides it too";
-const NO_SENDING: &str = "metrics are not sent there; they are at /v1/agent/metrics";
+const NO_SENDING: &str =
+    "this metrics sink is not supported; metrics are served at /v1/agent/metrics";
 const METRICS_AS_THEY_ARE: &str = "metrics are always at /v1/agent/metrics";
 const OWN_GOSSIP: &str = "the timing of gossip is fixed";
 const NO_CLOUD: &str = "there is no connection to HashiCorp's cloud";
@@ -43,17 +44,17 @@ pub(super) const ROWS: &[Setting] = &[
     row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),
     any("locality", Idle(ENTERPRISE)),
     row("partition", Text, Idle(ENTERPRISE)),
-    row("segment", Text, Refused("is not supported: network segments belong to Consul Enterprise; remove it")).flag("segment"),
-    any("segments", Refused("is not supported: network segments belong to Consul Enterprise; remove it")),
-    row("read_replica", Switch, Missing("this server votes like the others; read replicas belong to Consul Enterprise"))
+    row("segment", Text, Refused("is not supported: network segments are a Consul Enterprise feature; remove it")).flag("segment"),
+    any("segments", Refused("is not supported: network segments are a Consul Enterprise feature; remove it")),
+    row("read_replica", Switch, Missing("this server votes like the others; read replicas are a Consul Enterprise feature"))
         .flag("read-replica")
         .harmless(&["false"]),
-    row("non_voting_server", Switch, Missing("this server votes like the others; read replicas belong to Consul Enterprise"))
+    row("non_voting_server", Switch, Missing("this server votes like the others; read replicas are a Consul Enterprise feature"))
         .flag("non-voting-server")
         .harmless(&["false"]),
     row("license_path", Text, Idle(ENTERPRISE)),
     any("reporting", Idle(ENTERPRISE)),
-    row("audit.enabled", Switch, Missing("there is no audit log; it belongs to Consul Enterprise")).harmless(&["false"]),
+    row("audit.enabled", Switch, Missing("there is no audit log; it is a Consul Enterprise feature")).harmless(&["false"]),
     any("audit.sink", Idle(ENTERPRISE)),
     row("audit.rpc_enabled", Switch, Idle(ENTERPRISE)),
     // Gossip and requests between agents.
@@ -72,7 +73,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("use_streaming_backend", Switch, Idle("blocking queries work without it")),
     any("cache", Idle("the cache for ?cached has fixed limits")),
     // Raft.
-    row("raft_protocol", Integer, Refused("is not supported; write 3, or remove it")).flag("raft-protocol").harmless(&["3"]),
+    row("raft_protocol", Integer, Refused("is not supported; use 3, or remove it")).flag("raft-protocol").harmless(&["3"]),
     row("raft_snapshot_interval", Duration, Idle("snapshots depend on raft_snapshot_threshold, not on time")),
     row("raft_prevote_disabled", Switch, Idle("pre-vote is always on")),
     any("raft_logstore", Idle(OWN_LOG)),
@@ -94,16 +95,16 @@ pub(super) const ROWS: &[Setting] = &[
     row("dns_config.cache_max_age", Duration, Idle(NO_CACHE)),
     row("dns_config.prefer_namespace", Switch, Idle(ENTERPRISE)),
     // Services, checks and others.
-    row("disable_update_check", Switch, Idle("no agent asks for newer versions")),
-    row("disable_anonymous_signature", Switch, Idle("no agent asks for newer versions")),
+    row("disable_update_check", Switch, Idle("agents never check for updates")),
+    row("disable_anonymous_signature", Switch, Idle("agents never check for updates")),
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).harmless(&["true"]),
     any("snapshot_agent", Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
     any("cloud", Missing(NO_CLOUD)).secret(),
-    row("log_sublevels", Map, Missing("log_level applies to all parts")),
+    row("log_sublevels", Map, Missing("log_level applies to all subsystems")),
     // Metrics.
     row("telemetry.disable_per_tenancy_usage_metrics", Switch, Idle(METRICS_AS_THEY_ARE)),
-    row("telemetry.enable_host_metrics", Switch, Missing("there are no metrics of the machine")).harmless(&["false"]),
+    row("telemetry.enable_host_metrics", Switch, Missing("host metrics are not collected")).harmless(&["false"]),
     row("telemetry.prometheus_retention_time", Duration, Idle(METRICS_AS_THEY_ARE)),
     row("telemetry.retry_failed_connection", Switch, Idle(NO_SENDING)),
     row("telemetry.statsite_address", Text, Missing(NO_SENDING)),

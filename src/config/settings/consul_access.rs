@@ -9,7 +9,7 @@ const NO_ACLS: &str =
 const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
 const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
-const NO_AUTO_CONFIG: &str = "servers distribute no settings";
+const NO_AUTO_CONFIG: &str = "servers do not distribute settings";
 const NO_AUTO_ENCRYPT: &str = "servers issue no certificates: if they verify clients, give each \
                                client a cert_file and key_file, made by `quorate tls cert create`";
 
@@ -21,7 +21,7 @@ pub(super) const ROWS: &[Setting] = &[
         Text,
         Refused(
             "is not supported: there are no ACLs yet, so every client of the API would have all \
-             permissions; write \"allow\", and restrict access to the API by other means",
+             permissions; use \"allow\", and restrict access to the API by other means",
         ),
     )
     .harmless(&["allow"])
@@ -69,8 +69,8 @@ pub(super) const ROWS: &[Setting] = &[
         "auto_config.enabled",
         Switch,
         Refused(
-            "is not supported: servers distribute no settings, so this agent would run without key \
-             and certificates; write encrypt, tls and retry_join here",
+            "is not supported: servers do not distribute settings, so this agent would run without \
+             a gossip key or certificates; set encrypt, tls and retry_join here",
         ),
     )
     .harmless(&["false"]),

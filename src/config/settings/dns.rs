@@ -10,21 +10,21 @@ use crate::config::RecursorStrategy;
 const DNS_PORT: u16 = 53;
 
 settings! {
-    /// Domain that DNS answers for.
+    /// Domain served by the DNS interface.
     "domain" => dns.domain = |it| it.parse(domain), flag("domain"), default("consul.");
 
-    /// One more domain that DNS answers for.
+    /// Additional domain served by the DNS interface.
     "alt_domain" => dns.alt_domain = |it| it.parse(domain), flag("alt-domain");
 
-    /// Name servers for all other names: IP addresses, templates or host names, with a port if it
-    /// isn't 53. Host names are resolved at start and reload. Without recursors, other names are
-    /// refused.
+    /// Upstream DNS servers for names outside the domain: IP addresses, templates or host names,
+    /// with a port if it isn't 53. Host names are resolved at start and reload. Without recursors,
+    /// other names are refused.
     "recursors" => dns.recursors = recursors, flag("recursor"), reloaded;
 
-    /// Any server may answer, not only the leader.
+    /// Allow any server to answer DNS queries, not only the leader.
     "dns_config.allow_stale" => dns.allow_stale, default("true"), reloaded;
 
-    /// How old the data of the answering server may be; if it is older, the leader is asked.
+    /// Maximum staleness of a follower's data. Beyond it, the query is sent to the leader.
     "dns_config.max_stale" => dns.max_stale, default("87600h"), reloaded;
 
     /// TTL of a node's records: how long clients may cache them.
@@ -34,25 +34,25 @@ settings! {
     /// names begin with web, and "*" all others.
     "dns_config.service_ttl" => dns.service_ttl = |it| it.map(|_, text| duration(text)), reloaded;
 
-    /// Leave out instances with a warning too, not only critical ones.
+    /// Exclude instances in the warning state as well as critical ones.
     "dns_config.only_passing" => dns.only_passing, default("false"), reloaded;
 
-    /// The most answers over UDP to a client that does not state a size (EDNS).
+    /// Maximum number of records in a UDP response to a client without EDNS.
     "dns_config.udp_answer_limit" => dns.udp_answer_limit, default("3"), reloaded;
 
-    /// The most addresses in any answer. 0: no limit.
+    /// Maximum number of addresses in a response. 0 means no limit.
     "dns_config.a_record_limit" => dns.a_record_limit, default("0"), reloaded;
 
     /// Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP.
     "dns_config.enable_truncate" => dns.enable_truncate, default("false"), reloaded;
 
-    /// Write every name in an answer in full, without compression.
+    /// Disable name compression in DNS responses.
     "dns_config.disable_compression" => dns.disable_compression, default("false"), reloaded;
 
-    /// How long to wait for a recursor before the next one is asked.
+    /// How long to wait for a recursor before trying the next one.
     "dns_config.recursor_timeout" => dns.recursor_timeout, default("2s"), reloaded, zero_is_default;
 
-    /// Which recursor is asked first: sequential (the first of the list) or random.
+    /// Which recursor is tried first: sequential (in list order) or random.
     "dns_config.recursor_strategy" => dns.recursor_strategy = |it| it.parse(strategy),
         default("sequential"), reloaded;
 
@@ -85,7 +85,7 @@ fn domain(text: &str) -> Result<String, &'static str> {
 }
 
 fn strategy(word: &str) -> Result<RecursorStrategy, &'static str> {
-    RecursorStrategy::from_word(word).ok_or("is not known; take sequential or random")
+    RecursorStrategy::from_word(word).ok_or("is not valid; use sequential or random")
 }
 
 /// The recursors, with templates expanded and host names resolved.
@@ -97,10 +97,9 @@ fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
             let bare = parse_ip(text).map(|ip| SocketAddr::new(ip, DNS_PORT));
             let written = bare.or_else(|_| text.parse()).ok();
             match written.or_else(|| resolve_recursor(it, text)) {
-                Some(addr) if addr.ip().is_unspecified() => it.refuse(
-                    value,
-                    "cannot be reached; write the address of a name server",
-                ),
+                Some(addr) if addr.ip().is_unspecified() => {
+                    it.refuse(value, "cannot be reached; use the address of a name server")
+                }
                 Some(addr) if !found.contains(&addr) => found.push(addr),
                 _ => {}
             }
@@ -122,7 +121,7 @@ fn resolve_recursor(it: &mut Reader<'_>, text: &str) -> Option<SocketAddr> {
     };
     let found = found.inspect_err(|why| {
         it.report.warn(format!(
-            "recursors: {text:?} is left out until a reload: {why}; write its IP address"
+            "recursors: {text:?} is ignored until the next reload: {why}; use its IP address"
         ));
     });
     found.ok()?.min_by_key(SocketAddr::is_ipv6)

@@ -13,7 +13,7 @@ use crate::config::WRITE_BYTES_MAX;
 const VALUE_BYTES_MAX: usize = WRITE_BYTES_MAX - (64 << 10);
 
 settings! {
-    /// Show the web page. With -dev, true.
+    /// Serve the web page. Enabled by default with -dev.
     "ui_config.enabled" => ui.enabled = has_page,
         flag("ui"), default("false"), was(&["ui"]), dev("true");
 
@@ -24,45 +24,46 @@ settings! {
     /// Name of this cluster on the web page.
     "ui_config.label" => ui.label;
 
-    /// Headers for every answer of the API and the web page, such as Access-Control-Allow-Origin.
-    /// They don't replace the agent's own headers.
+    /// Headers added to every response of the API and the web page, such as
+    /// Access-Control-Allow-Origin. They don't replace the agent's own headers.
     "http_config.response_headers" => http.response_headers = |it| it.map(header);
 
-    /// Paths of the API that are refused, including everything below them, such as /v1/agent/self.
+    /// API path prefixes to block, such as /v1/agent/self.
     "http_config.block_endpoints" => http.block_endpoints = |it| it.list(path_prefix);
 
     /// Networks whose clients may write through the API, such as 127.0.0.0/8. Other clients, and
-    /// those of unix sockets, may only read. Without it, all clients may write.
+    /// those of unix sockets, may only read. By default, all clients may write.
     "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(network),
         flag("allow-write-http-from");
 
     /// Answer requests with ?cached from the agent's cache.
     "http_config.use_cache" => http.use_cache, default("true");
 
-    /// The most connections to the API from one address. 0: no limit.
+    /// Maximum number of API connections from one address. 0 means no limit.
     "limits.http_max_conns_per_client" => http.max_conns_per_client = |it| it.limit::<usize>(),
         default("200"), reloaded;
 
     /// Time limit for the TLS handshake of an API client.
     "limits.https_handshake_timeout" => http.handshake_within, default("5s");
 
-    /// The largest value in the key-value store, in bytes; at most 4 MiB less 64 KiB.
+    /// Maximum size of a value in the key-value store, in bytes; at most 4 MiB minus 64 KiB.
     "limits.kv_max_value_size" => http.max_value_bytes = size, default("524288");
 
-    /// The largest transaction, in bytes; limits.kv_max_value_size if that is larger.
+    /// Maximum size of a transaction, in bytes. Raised to limits.kv_max_value_size if that is
+    /// larger.
     "limits.txn_max_req_len" => http.max_txn_bytes = size, default("524288");
 
-    /// How long a blocking query waits if it does not say.
+    /// How long a blocking query waits if it has no wait parameter.
     "default_query_time" => http.default_wait, flag("default-query-time"), default("300s");
 
-    /// The longest time that a blocking query waits.
+    /// Maximum time that a blocking query waits.
     "max_query_time" => http.max_wait, flag("max-query-time"), default("600s");
 
-    /// Serve profiles of processor time and memory at /debug/pprof/.
+    /// Serve CPU and memory profiles at /debug/pprof/.
     "enable_debug" => http.enable_debug, default("false"), dev("true");
 
-    /// How old an answer about nodes and services may be if the query does not say; then any server
-    /// may answer. 0s: only the leader answers.
+    /// Maximum staleness of node and service data for queries that specify no consistency mode.
+    /// Above 0s, any server may answer them; with 0s, only the leader does.
     "discovery_max_stale" => http.discovery_max_stale, default("0s");
 
     /// Owner of the API's unix sockets: a name or an id.
@@ -89,9 +90,9 @@ fn content_path(text: &str) -> Result<String, &'static str> {
         !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
     };
     if !text.chars().all(is_good) {
-        Err("has other characters than letters, digits, -, _ and /")
+        Err("may contain only letters, digits, -, _ and /")
     } else if parts.first().is_none_or(|part| is_version(part)) {
-        Err("is where the API is; take another path, such as /ui/")
+        Err("conflicts with the API's paths; use another path, such as /ui/")
     } else {
         Ok(format!("/{}/", parts.join("/")))
     }
@@ -101,7 +102,7 @@ fn header(name: &str, value: &str) -> Result<String, String> {
     let is_in_name = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
     if name.is_empty() || !name.bytes().all(is_in_name) || value.chars().any(char::is_control) {
         return Err(format!(
-            "cannot be the value of a header {name:?}; take letters and digits"
+            "is not valid for header {name:?}: the name or the value has an invalid character"
         ));
     }
     Ok(value.to_owned())
@@ -110,14 +111,16 @@ fn header(name: &str, value: &str) -> Result<String, String> {
 /// Requires the leading slash, since an empty prefix would block every path.
 fn path_prefix(text: &str) -> Result<String, &'static str> {
     let path = text.starts_with('/').then(|| text.to_owned());
-    path.ok_or("is no path; write it as /v1/agent/self")
+    path.ok_or("is not an absolute path, such as /v1/agent/self")
 }
 
 /// Parses a network or a single address.
 fn network(text: &str) -> Result<IpNet, &'static str> {
     text.parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
-        .or(Err("is no network; write it as 10.0.0.0/8"))
+        .or(Err(
+            "is not a valid network; use CIDR notation, such as 10.0.0.0/8",
+        ))
 }
 
 /// Reads a size limit, and caps it with a warning at what fits into one write.
@@ -125,7 +128,7 @@ fn size(it: &mut Reader<'_>) -> Option<usize> {
     let (key, given) = (it.setting.key, usize::read(it)?);
     if given > VALUE_BYTES_MAX {
         it.report.warn(format!(
-            "{key} = {given} is too large; {VALUE_BYTES_MAX} is used, the largest possible write"
+            "{key} = {given} is too large; using the maximum of {VALUE_BYTES_MAX}"
         ));
     }
     Some(given.min(VALUE_BYTES_MAX))
@@ -134,5 +137,5 @@ fn size(it: &mut Reader<'_>) -> Option<usize> {
 fn mode(text: &str) -> Result<u32, &'static str> {
     let mode = u32::from_str_radix(text, 8).ok();
     mode.filter(|mode| *mode <= 0o7777)
-        .ok_or("is no mode; write octal digits such as 0660")
+        .ok_or("is not a valid file mode; use octal digits such as 0660")
 }

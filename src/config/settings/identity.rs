@@ -14,10 +14,10 @@ const META_NAME_CHARS_MAX: usize = 128;
 const META_VALUE_CHARS_MAX: usize = 512;
 
 settings! {
-    /// Name of this node, unique in its cluster. Without it, the host name.
+    /// Name of this node, unique in its cluster. Defaults to the host name.
     "node_name" => node_name = node_name, flag("node");
 
-    /// UUID of this node. Without it, the first start creates one and stores it in data_dir.
+    /// UUID of this node. By default, one is generated at the first start and stored in data_dir.
     "node_id" => node_id = |it| it.parse(NodeId::from_str), flag("node-id");
 
     /// Datacenter of this node: letters, digits, - and _. It is converted to lower case.
@@ -51,11 +51,11 @@ fn node_name(it: &mut Reader<'_>) -> Option<NodeName> {
     let hint = match host_name.parse() {
         Ok(name) => return Some(name),
         Err(_) if host_name.is_empty() => "this machine has no host name".to_owned(),
-        Err(why) => format!("the host name cannot be taken: {why}"),
+        Err(why) => format!("the host name cannot be used: {why}"),
     };
     it.report.error(ConfigError::Missing {
         key: "node_name",
-        hint: format!("{hint}; give -node or node_name"),
+        hint: format!("{hint}; set -node or node_name"),
     });
     None
 }
@@ -67,7 +67,7 @@ fn node_meta(it: &mut Reader<'_>) -> Option<BTreeMap<String, String>> {
     });
     let pairs = it.value()?.as_dict()?;
     if pairs.len() > META_PAIRS_MAX {
-        let why = format!("is one of {} pairs; take 64 at most", pairs.len());
+        let why = format!("is one of {} pairs; at most 64 are allowed", pairs.len());
         it.refuse(pairs.values().next_back()?, why);
     }
     meta
@@ -82,7 +82,7 @@ fn data_dir(it: &mut Reader<'_>) -> Option<PathBuf> {
     if !it.config.dev && path.is_none() {
         it.report.error(ConfigError::Missing {
             key: "data_dir",
-            hint: "give -data-dir or data_dir, or -dev to keep everything in memory".to_owned(),
+            hint: "set -data-dir or data_dir, or use -dev to keep everything in memory".to_owned(),
         });
     }
     path.filter(|_| !it.config.dev)
@@ -91,7 +91,7 @@ fn data_dir(it: &mut Reader<'_>) -> Option<PathBuf> {
 fn check_pair(name: &str, value: &str) -> Result<(), &'static str> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     if name.is_empty() || !name.chars().all(is_good) {
-        return Err("has a name of other characters than letters, digits, - and _");
+        return Err("has a name with characters other than letters, digits, - and _");
     }
     if name.chars().count() > META_NAME_CHARS_MAX {
         return Err("has a name of more than 128 characters");

@@ -15,46 +15,48 @@ const ACCEPTED_MAX: usize = 8;
 const RECONNECT_MIN: Duration = Duration::from_hours(8);
 
 settings! {
-    /// Where to look for others until they are found: addresses, DNS names, or `provider=...
-    /// key=value` strings. May be repeated.
+    /// Agents to join, retrying until successful: addresses, DNS names, or `provider=... key=value`
+    /// strings. May be repeated.
     "retry_join" => retry_join = sources, flag("retry-join");
 
-    /// Longest wait between two attempts of one entry of retry_join; the first waits are shorter.
+    /// Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
     "retry_interval" => retry_interval = retry_interval, flag("retry-interval"), default("30s");
 
-    /// Attempts before the agent ends with an error, if it never joined anyone. 0: no end.
+    /// Number of join attempts after which an agent that has never joined exits with an error. 0
+    /// retries forever.
     "retry_max" => retry_max = |it| it.limit::<u32>().filter(|max| *max > 0),
         flag("retry-max"), default("0"), show(|c| json!(c.retry_max.unwrap_or_default()));
 
-    /// Another name for retry_join. May be repeated.
+    /// Alias for retry_join. May be repeated.
     "start_join" => start_join = sources, flag("join");
 
-    /// Join the previous members again, even after this agent has left the cluster.
+    /// Rejoin the previously known members at startup, even after this agent has left the cluster.
     "rejoin_after_leave" => rejoin_after_leave, flag("rejoin"), default("false");
 
-    /// How long a failed member stays in the list and is contacted again before it is removed: 8h
-    /// or more; 0s means 72h. Use the same value on all members.
+    /// How long to keep reconnecting to a failed member before removing it. At least 8h; 0s means
+    /// 72h. Use the same value on all members.
     "reconnect_timeout" => reconnect_timeout = reconnect_timeout, default("72h"), zero_is_default;
 
     /// Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members.
-    /// `quorate keygen` creates one. Write it to a file, since `ps` shows flags. It can be changed
-    /// while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning encryption on
-    /// or off needs a restart.
+    /// `quorate keygen` creates one. Set it in a file, because flags are visible in `ps`. It can be
+    /// changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning
+    /// encryption on or off needs a restart.
     "encrypt" => encrypt = |it| it.parse(GossipKey::parse), flag("encrypt"), secret, reloaded;
 
-    /// At most 8 more keys for decryption only: first the new key, then the old one, while encrypt
-    /// is changed on all members.
+    /// Up to 8 additional keys, used only to decrypt. To rotate keys, add the new key here on all
+    /// members, then swap it with the old key in encrypt.
     "encrypt_accept" => encrypt_accept = accepted_keys, secret, reloaded;
 
-    /// With a key, refuse unencrypted gossip. Set to false while encryption is turned on or off in
-    /// a running cluster.
+    /// If a gossip key is set, refuse unencrypted gossip. Set to false while encryption is turned
+    /// on or off in a running cluster.
     "encrypt_verify_incoming" => encrypt_verify_incoming, default("true");
 
-    /// With a key, encrypt outgoing gossip. Set to false while some members have no key.
+    /// If a gossip key is set, encrypt outgoing gossip. Set to false while some members have no
+    /// key.
     "encrypt_verify_outgoing" => encrypt_verify_outgoing, default("true");
 
     /// Neither read nor write the keyring in the data directory. A restart then undoes the changes
-    /// of `quorate keyring`.
+    /// made with `quorate keyring`.
     "disable_keyring_file" => disable_keyring_file, flag("disable-keyring-file"), default("false");
 
     /// Do not compute network coordinates. This agent then ignores `?near` and refuses
@@ -91,7 +93,7 @@ fn sources(it: &mut Reader<'_>) -> Option<Texts> {
 
 fn retry_interval(it: &mut Reader<'_>) -> Option<Duration> {
     it.parse_required(|text| match duration(text)? {
-        Duration::ZERO => Err("has to be longer than nothing, such as 30s".to_owned()),
+        Duration::ZERO => Err("must be greater than zero, such as 30s".to_owned()),
         time => Ok(time),
     })
 }
@@ -99,10 +101,8 @@ fn retry_interval(it: &mut Reader<'_>) -> Option<Duration> {
 fn reconnect_timeout(it: &mut Reader<'_>) -> Option<Duration> {
     let time = it.parse_required(duration)?;
     if time < RECONNECT_MIN {
-        it.report.warn(
-            "reconnect_timeout is 8h, the least: a member that is away for longer is a stranger \
-             when it returns",
-        );
+        it.report
+            .warn("reconnect_timeout is too short; using the minimum of 8h");
     }
     Some(time.max(RECONNECT_MIN))
 }
@@ -116,14 +116,14 @@ fn accepted_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
             continue;
         };
         if it.merged.text("encrypt").is_none() {
-            it.refuse(value, "is beside encrypt, which is not set; set it");
+            it.refuse(value, "requires encrypt to be set");
             return None;
         }
         if it.config.encrypt.as_ref() == Some(&key) || accepted.contains(&key) {
             continue;
         }
         if accepted.len() == ACCEPTED_MAX {
-            let why = "is one key too many; take out those that no member seals with any more";
+            let why = "exceeds the limit of 8 keys; remove the keys that are no longer in use";
             it.refuse(value, why);
             return None;
         }

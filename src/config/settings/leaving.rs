@@ -13,13 +13,14 @@ settings! {
     /// How long a leaving or stopping server continues to answer open requests.
     "performance.leave_drain_time" => leave_drain_time, default("5s");
 
-    /// Leave the cluster on SIGTERM. When not set, true on a client and false on a server.
+    /// Leave the cluster on SIGTERM. Defaults to true on a client and false on a server.
     "leave_on_terminate" => leave_on_terminate = |it| Some(or_in_mode(it, Mode::Client));
 
-    /// Stay in the cluster on SIGINT. When not set, false on a client and true on a server.
+    /// Stay in the cluster on SIGINT. Defaults to false on a client and true on a server.
     "skip_leave_on_interrupt" => skip_leave_on_interrupt = |it| Some(or_in_mode(it, Mode::Server));
 
-    /// A server that was stopped for longer does not start with its old data. At least 6h.
+    /// A server that has been offline for longer than this refuses to start with its old data. At
+    /// least 6h.
     "server_rejoin_age_max" => server_rejoin_age_max = rejoin_age, default("168h");
 }
 
@@ -29,7 +30,7 @@ fn or_in_mode(it: &mut Reader<'_>, mode: Mode) -> bool {
 }
 
 fn rejoin_age(it: &mut Reader<'_>) -> Option<Duration> {
-    const WHY: &str = "cannot be less than 6h: servers that stop for a while would not come back";
+    const WHY: &str = "cannot be less than 6h: servers could not rejoin after a short outage";
     it.parse_required(|text| match duration(text)? {
         age if age < REJOIN_AGE_MIN => Err(WHY.to_owned()),
         age => Ok(age),

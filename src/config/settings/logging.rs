@@ -10,26 +10,26 @@ use crate::telemetry::Facility;
 const ROTATE_BYTES_MAX: i64 = 1 << 44;
 
 settings! {
-    /// Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. With -dev, DEBUG.
+    /// Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. Defaults to DEBUG with -dev.
     "log_level" => log_level = |it| it.parse(level),
         flag("log-level"), default("INFO"), reloaded, dev("DEBUG");
 
     /// Log one JSON object per line.
     "log_json" => log_json, flag("log-json"), default("false");
 
-    /// Log to this file in addition to standard output. For a folder, with a slash at its end, the
-    /// file is consul.log.
+    /// Log to this file in addition to standard output. If the path is a directory or ends with a
+    /// slash, the file is named consul.log.
     "log_file" => log_file, flag("log-file");
 
-    /// Size in bytes at which a new log_file is started. 0: no limit.
+    /// Size in bytes at which log_file is rotated. 0 means no limit.
     "log_rotate_bytes" => log_rotation.max_bytes = |it| it.number::<u64>(0..=ROTATE_BYTES_MAX),
         flag("log-rotate-bytes"), default("0");
 
-    /// Time after which a new log_file is started.
+    /// Time after which log_file is rotated.
     "log_rotate_duration" => log_rotation.max_age,
         flag("log-rotate-duration"), default("24h"), zero_is_default;
 
-    /// How many old log files are kept. 0: all. -1: none.
+    /// How many old log files are kept. 0 keeps all, and -1 keeps none.
     "log_rotate_max_files" => log_rotation.kept = kept_files,
         flag("log-rotate-max-files"), default("0"), show(show_kept_files);
 
@@ -44,7 +44,7 @@ settings! {
 fn level(word: &str) -> Result<LogLevel, &'static str> {
     LogLevel::from_word(word)
         .or_else(|| word.eq_ignore_ascii_case("err").then_some(LogLevel::Error))
-        .ok_or("is no log level; valid log levels are: [TRACE DEBUG INFO WARN ERROR]")
+        .ok_or("is not a log level; valid log levels are: [TRACE DEBUG INFO WARN ERROR]")
 }
 
 /// As in Consul, 0 keeps all old files, and a negative number keeps none.
@@ -62,5 +62,5 @@ fn show_kept_files(config: &Config) -> Value {
 }
 
 fn facility(word: &str) -> Result<Facility, &'static str> {
-    Facility::from_word(word).ok_or("is no facility; take one such as LOCAL0 or DAEMON")
+    Facility::from_word(word).ok_or("is not a syslog facility; use one such as LOCAL0 or DAEMON")
 }

@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
         let number = i64::try_from(value.to_i128()?).ok();
         let number = number.filter(|number| range.contains(number));
         let number = number.and_then(|number| T::try_from(number).ok());
-        let why = format!("is out of range; take {} to {}", range.start(), range.end());
+        let why = format!("is out of range; use {} to {}", range.start(), range.end());
         self.accept(value, number.ok_or(why))
     }
 

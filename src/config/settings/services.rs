@@ -15,12 +15,11 @@ const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent
 const MESH_WATCHES: [&str; 3] = ["agent_service", "connect_leaf", "connect_roots"];
 
 settings! {
-    /// Services on this node, each a block such as { name = "web" port = 80 }. `service` is another
-    /// name for it.
+    /// Services on this node, each a block such as { name = "web" port = 80 }. `service` is an
+    /// alias.
     "services" => definitions.services = |it| blocks(it, service), reloaded, nested;
 
-    /// Checks of this node, or of the service in service_id, each a block. `check` is another name
-    /// for it.
+    /// Checks of this node, or of the service in service_id, each a block. `check` is an alias.
     "checks" => definitions.checks = |it| blocks(it, check), reloaded, nested;
 
     /// Programs to run or URLs to call when data in the cluster changes, each a block such as {
@@ -38,18 +37,18 @@ settings! {
         flag("enable-local-script-checks"), default("false"),
         show(|c| json!(c.script_checks != ScriptChecks::Off));
 
-    /// How long a new output of a check may wait before it is written to the catalogue, if the
-    /// check's state is unchanged.
+    /// Maximum delay before a check's new output is written to the catalogue when its status has
+    /// not changed.
     "check_update_interval" => check_update_interval, default("5m");
 
-    /// The most bytes that are kept of a check's output.
+    /// Maximum size of a check's stored output, in bytes.
     "check_output_max_size" => check_output_max_size = |it| it.number::<usize>(1..=COUNT_MAX),
         flag("check_output_max_size"), default("4096");
 
-    /// Keep no output of checks.
+    /// Do not store the output of checks.
     "discard_check_output" => discard_check_output, default("false"), reloaded;
 
-    /// The shortest TTL that a session may have.
+    /// Minimum session TTL.
     "session_ttl_min" => session_ttl_min, default("10s"), zero_is_default;
 
     /// Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send the
@@ -95,7 +94,7 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
         match fields.and_then(parse) {
             Err(why) => {
                 let name = name.map_or_else(String::new, |name| format!(" ({name})"));
-                it.refuse(block, format!("is refused{name}: {why}"));
+                it.refuse(block, format!("is invalid{name}: {why}"));
             }
             Ok((checks, _)) if !runs_scripts && checks.iter().any(|one| one.probe.is_script()) => {
                 // If a file is validated alone, another file may enable scripts.
@@ -106,7 +105,7 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
                 }
             }
             Ok((_, true)) => it.report.warn(format!(
-                "{subject} gets no proxy beside it: there is no service mesh"
+                "{subject} gets no sidecar proxy: there is no service mesh"
             )),
             Ok((_, false)) => {}
         }

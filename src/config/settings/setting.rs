@@ -31,10 +31,10 @@ impl Kind {
         match self {
             Self::Switch => "true or false",
             Self::Integer => "a whole number",
-            Self::Text => "a text",
+            Self::Text => "a string",
             Self::Duration => "a duration such as 30s or 1h30m",
-            Self::List => "a list of texts",
-            Self::Map => "a block of texts, such as { rack = \"r1\" }",
+            Self::List => "a list of strings",
+            Self::Map => "a block of strings, such as { rack = \"r1\" }",
         }
     }
 }

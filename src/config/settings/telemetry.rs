@@ -8,10 +8,10 @@ settings! {
     /// /v1/agent/metrics.
     "telemetry.statsd_address" => telemetry.statsd = |it| it.parse(host_and_port);
 
-    /// The same for a server that supports tags, such as Datadog's agent; also unix:///path.
+    /// Host and port, or unix:///path, of a DogStatsD server such as Datadog's agent.
     "telemetry.dogstatsd_addr" => telemetry.dogstatsd = |it| it.parse(host_and_port);
 
-    /// Tags for every value that is sent there, each name:value.
+    /// Tags added to every metric sent to DogStatsD, each as name:value.
     "telemetry.dogstatsd_tags" => telemetry.dogstatsd_tags;
 
     /// The prefix of the Consul-compatible metric names.
@@ -21,7 +21,7 @@ settings! {
     /// Leave the host name out of the names of gauges in JSON and for statsd.
     "telemetry.disable_hostname" => telemetry.disable_hostname, default("false");
 
-    /// Beginnings of names of metrics, after + to allow or - to block. The longest match wins.
+    /// Metric name prefixes, each preceded by + to allow or - to block. The longest match wins.
     "telemetry.prefix_filter" => telemetry.prefix_filter = filters;
 
     /// Allow metrics that match no prefix_filter.
@@ -32,7 +32,7 @@ fn filters(it: &mut Reader<'_>) -> Option<Vec<String>> {
     let mut rules = Vec::<String>::read(it)?;
     for rule in rules.extract_if(.., |rule| !rule.starts_with(['+', '-'])) {
         it.report.warn(format!(
-            "telemetry.prefix_filter: {rule:?} is ignored; begin it with + or -"
+            "telemetry.prefix_filter: {rule:?} is ignored; it must start with + or -"
         ));
     }
     Some(rules)
@@ -53,7 +53,7 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
     if is_good {
         Ok(text.to_owned())
     } else {
-        Err("has to be a host and a port, as in 127.0.0.1:8125")
+        Err("must be a host and a port, as in 127.0.0.1:8125")
     }
 }
 
@@ -62,6 +62,6 @@ fn prefix(text: &str) -> Result<String, &'static str> {
     if text.chars().all(is_plain) && !text.starts_with(|c: char| c.is_ascii_digit()) {
         Ok(text.to_owned())
     } else {
-        Err("may have only letters, digits, dots, dashes and underscores, and no digit first")
+        Err("may contain only letters, digits, ., - and _, and must not start with a digit")
     }
 }

@@ -8,7 +8,7 @@ settings! {
     /// PEM file with the CA certificates that other agents' certificates must be signed by.
     "tls.defaults.ca_file" => tls.defaults.ca_file, was(&["ca_file"]), reloaded;
 
-    /// Folder with such files, used if there is no ca_file.
+    /// Directory of CA certificate files, used if ca_file is not set.
     "tls.defaults.ca_path" => tls_extras.defaults_ca_path, was(&["ca_path"]), reloaded;
 
     /// PEM file with this agent's certificate, followed by intermediate certificates if there are
@@ -18,12 +18,12 @@ settings! {
     /// PEM file with the unencrypted key of cert_file.
     "tls.defaults.key_file" => tls.defaults.key_file, was(&["key_file"]), reloaded;
 
-    /// Oldest accepted version of TLS: TLSv1_2 or TLSv1_3.
+    /// Minimum TLS version: TLSv1_2 or TLSv1_3.
     "tls.defaults.tls_min_version" => tls.defaults.min_version = |it| it.parse(min_version),
         default("TLSv1_2"), was(&["tls_min_version"]), reloaded;
 
     /// On the server port, accept only TLS connections with a certificate signed by the CA. Needs
-    /// ca_file, cert_file and key_file. Without it, a server with a certificate accepts connections
+    /// ca_file, cert_file and key_file. If false, a server with a certificate accepts connections
     /// with and without TLS.
     "tls.defaults.verify_incoming" => tls.defaults.verify_incoming,
         default("false"), was(&["verify_incoming"]), reloaded;
@@ -34,57 +34,57 @@ settings! {
         default("false"), was(&["verify_outgoing"]), reloaded;
 
     /// Accept an agent as a server only if its certificate is for server.<datacenter>.<domain>,
-    /// whatever its address is; with verify_incoming also for incoming connections of servers.
-    /// Includes verify_outgoing.
+    /// regardless of its address. With verify_incoming, this also applies to incoming connections
+    /// from servers. Implies verify_outgoing.
     "tls.defaults.verify_server_hostname" => tls.defaults.verify_server_hostname,
         default("false"), reloaded;
 
-    /// As tls.defaults.ca_file, which it overrides for the server port.
+    /// Overrides tls.defaults.ca_file for the server port.
     "tls.internal_rpc.ca_file" => tls.internal_rpc.ca_file, reloaded;
 
-    /// As tls.defaults.ca_path, which it overrides for the server port.
+    /// Overrides tls.defaults.ca_path for the server port.
     "tls.internal_rpc.ca_path" => tls_extras.internal_rpc_ca_path, reloaded;
 
-    /// As tls.defaults.cert_file, which it overrides for the server port.
+    /// Overrides tls.defaults.cert_file for the server port.
     "tls.internal_rpc.cert_file" => tls.internal_rpc.cert_file, reloaded;
 
-    /// As tls.defaults.key_file, which it overrides for the server port.
+    /// Overrides tls.defaults.key_file for the server port.
     "tls.internal_rpc.key_file" => tls.internal_rpc.key_file, reloaded;
 
-    /// As tls.defaults.tls_min_version, which it overrides for the server port.
+    /// Overrides tls.defaults.tls_min_version for the server port.
     "tls.internal_rpc.tls_min_version" => tls.internal_rpc.min_version = |it| it.parse(min_version),
         reloaded;
 
-    /// As tls.defaults.verify_incoming, which it overrides for the server port.
+    /// Overrides tls.defaults.verify_incoming for the server port.
     "tls.internal_rpc.verify_incoming" => tls.internal_rpc.verify_incoming,
         was(&["verify_incoming_rpc"]), reloaded;
 
-    /// As tls.defaults.verify_outgoing, which it overrides for the server port.
+    /// Overrides tls.defaults.verify_outgoing for the server port.
     "tls.internal_rpc.verify_outgoing" => tls.internal_rpc.verify_outgoing, reloaded;
 
-    /// As tls.defaults.verify_server_hostname, which it overrides for the server port.
+    /// Overrides tls.defaults.verify_server_hostname for the server port.
     "tls.internal_rpc.verify_server_hostname" => tls.internal_rpc.verify_server_hostname,
         was(&["verify_server_hostname"]), reloaded;
 
-    /// As tls.defaults.ca_file, which it overrides for the API over HTTPS: the CA certificates that
-    /// clients' certificates must be signed by.
+    /// Overrides tls.defaults.ca_file for the HTTPS API: the CA certificates that clients'
+    /// certificates must be signed by.
     "tls.https.ca_file" => tls_extras.https.ca_file, reloaded;
 
-    /// As tls.defaults.ca_path, which it overrides for the API over HTTPS.
+    /// Overrides tls.defaults.ca_path for the HTTPS API.
     "tls.https.ca_path" => tls_extras.https_ca_path, reloaded;
 
-    /// As tls.defaults.cert_file, which it overrides for the API over HTTPS. Without either,
-    /// ports.https stays closed.
+    /// Overrides tls.defaults.cert_file for the HTTPS API. If neither is set, ports.https stays
+    /// closed.
     "tls.https.cert_file" => tls_extras.https.cert_file, reloaded;
 
-    /// As tls.defaults.key_file, which it overrides for the API over HTTPS.
+    /// Overrides tls.defaults.key_file for the HTTPS API.
     "tls.https.key_file" => tls_extras.https.key_file, reloaded;
 
-    /// As tls.defaults.tls_min_version, which it overrides for the API over HTTPS.
+    /// Overrides tls.defaults.tls_min_version for the HTTPS API.
     "tls.https.tls_min_version" => tls_extras.https.min_version = |it| it.parse(min_version),
         reloaded;
 
-    /// Accept only API clients with a certificate signed by the CA. Without it,
+    /// Accept only API clients with a certificate signed by the CA. Defaults to
     /// tls.defaults.verify_incoming.
     "tls.https.verify_incoming" => tls_extras.https.verify_incoming,
         was(&["verify_incoming_https"]), reloaded;
@@ -118,22 +118,23 @@ fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5
             rpc.verify_incoming && !(has_cert && has_key),
             "VerifyIncoming requires either a Cert and Key pair in the configuration file, or \
              auto_encrypt/auto_config be enabled",
-            "set cert_file and key_file in tls.defaults; the other two quorate does not have",
+            "set cert_file and key_file in tls.defaults; auto_encrypt and auto_config are \
+             unsupported",
         ),
         (
             rpc.verify_outgoing && !has_ca,
             "VerifyOutgoing set but no CA certificates were provided",
-            "set ca_file in tls.defaults; verify_server_hostname includes verify_outgoing",
+            "set ca_file in tls.defaults; verify_server_hostname implies verify_outgoing",
         ),
         (
             has_cert && !has_key && !rpc.verify_incoming,
             "cert_file is given without key_file",
-            "set key_file in the same block of tls",
+            "set key_file in the same tls block",
         ),
         (
             has_key && !has_cert && !rpc.verify_incoming,
             "key_file is given without cert_file",
-            "set cert_file in the same block of tls",
+            "set cert_file in the same tls block",
         ),
     ]
 }
@@ -146,6 +147,6 @@ fn min_version(word: &str) -> Result<MinVersion, &'static str> {
             Ok(MinVersion::V12)
         }
         "TLSv1_3" | "tls13" => Ok(MinVersion::V13),
-        _ => Err("is no version; valid versions are: [TLSv1_2 TLSv1_3]"),
+        _ => Err("is not a TLS version; valid versions are: [TLSv1_2 TLSv1_3]"),
     }
 }

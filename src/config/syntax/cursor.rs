@@ -79,8 +79,8 @@ impl<'a> Cursor<'a> {
     /// An error that names the next character, or the end, and what was expected.
     pub(super) fn unexpected<T>(&self, wanted: &str) -> Result<T, SyntaxError> {
         match self.peek() {
-            Some(found) => self.fail(format!("found {found:?} where {wanted} should be")),
-            None => self.fail(format!("the file ends where {wanted} should be")),
+            Some(found) => self.fail(format!("expected {wanted}, found {found:?}")),
+            None => self.fail(format!("expected {wanted}, found the end of the file")),
         }
     }
 }

@@ -104,13 +104,13 @@ impl Parser<'_> {
                 let text = self.cursor.take_while(is_good);
                 match number::parse_hcl(text) {
                     Some(number) => Ok(number),
-                    None => fail_at(spot, "this is not a number; a text needs quotes"),
+                    None => fail_at(spot, "this is not a number; a string needs quotes"),
                 }
             }
             Some(c) if is_key_start(c) => match self.cursor.take_while(is_key_part) {
                 "true" => Ok(Tree::Bool(true)),
                 "false" => Ok(Tree::Bool(false)),
-                _ => fail_at(spot, "a text needs quotes"),
+                _ => fail_at(spot, "a string needs quotes"),
             },
             _ => self.cursor.unexpected("a value"),
         }

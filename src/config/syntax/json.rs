@@ -19,7 +19,7 @@ pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxErro
     skip_blank(&mut cursor);
     match cursor.peek() {
         None => Ok(entries),
-        Some(_) => cursor.fail("the file goes on after its closing brace"),
+        Some(_) => cursor.fail("unexpected content after the closing brace"),
     }
 }
 
@@ -106,7 +106,7 @@ fn is_last(
         Some(_) => cursor.unexpected(&format!("`,` or `{closing}`")),
         None => fail_at(
             opened,
-            format!("`{closing}` is missing for what begins here"),
+            format!("`{closing}` is missing for the bracket opened here"),
         ),
     }
 }
@@ -134,7 +134,7 @@ fn value(cursor: &mut Cursor<'_>, depth: usize, format: Format) -> Result<Tree, 
             "true" => Ok(Tree::Bool(true)),
             "false" => Ok(Tree::Bool(false)),
             "null" => Ok(Tree::Null),
-            _ => fail_at(spot, "a text needs quotes"),
+            _ => fail_at(spot, "a string needs quotes"),
         },
         _ => cursor.unexpected("a value"),
     }

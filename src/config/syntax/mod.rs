@@ -122,9 +122,9 @@ impl Format {
         let rest: String = rest.map(|(_, c)| c).take(3).collect();
         match rest.chars().next()? {
             '\u{a0}' | '\u{200b}' | '\u{202f}' => {
-                Some("replace this non-breaking or invisible space by a plain one")
+                Some("replace this non-breaking or invisible space with a plain one")
             }
-            '\u{2018}'..='\u{201e}' => Some("replace typographic quotes by \""),
+            '\u{2018}'..='\u{201e}' => Some("replace typographic quotes with \""),
             '`' if rest == "```" => Some("remove the lines of the Markdown code block"),
             '/' | '#' if matches!(self, Self::Json) => Some("JSON has no comments"),
             _ => None,

@@ -3,7 +3,7 @@
 use super::cursor::{Cursor, fail_at};
 use super::{Position, SyntaxError};
 
-const NOT_CLOSED: &str = "the text that begins here has no closing quote on its line";
+const NOT_CLOSED: &str = "the string that begins here has no closing quote on its line";
 
 /// Parses a quoted string of HCL 1. The cursor is at the opening quote.
 ///
@@ -37,7 +37,7 @@ fn copy_interpolation(
     let mut depth = 0_usize;
     loop {
         let Some(c) = cursor.next() else {
-            return fail_at(opened, "the text that begins here has `${` and no `}`");
+            return fail_at(opened, "the string that begins here has `${` and no `}`");
         };
         text.push(c);
         match c {
@@ -58,7 +58,7 @@ fn hcl_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxErr
         Some('x') => return hex_escape(cursor, spot, 2),
         Some('U') => return hex_escape(cursor, spot, 8),
         Some('0'..='7') => return octal_escape(cursor, spot),
-        Some('/') | None => return fail_at(spot, "unknown escape in a text"),
+        Some('/') | None => return fail_at(spot, "unknown escape in a string"),
         Some(_) => return shared_escape(cursor, spot),
     };
     cursor.next();
@@ -79,7 +79,7 @@ fn shared_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, Syntax
         _ => {
             return fail_at(
                 spot,
-                "unknown escape in a text; a backslash is written twice",
+                "unknown escape in a string; double a literal backslash",
             );
         }
     };
@@ -92,14 +92,14 @@ fn hex_escape(cursor: &mut Cursor<'_>, spot: Position, len: usize) -> Result<cha
     let code = take_code(cursor, len, 16);
     match code.and_then(char::from_u32) {
         Some(found) => Ok(found),
-        None => fail_at(spot, "the escape is no Unicode character"),
+        None => fail_at(spot, "the escape is not a Unicode character"),
     }
 }
 
 fn octal_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
     match take_code(cursor, 3, 8).and_then(char::from_u32) {
         Some(found) => Ok(found),
-        None => fail_at(spot, "an octal escape has three digits"),
+        None => fail_at(spot, "an octal escape needs three digits"),
     }
 }
 
@@ -123,7 +123,7 @@ pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError>
             Some('"') => return Ok(text),
             Some('\\') => text.push(json_escape(cursor, spot)?),
             Some(c) if c < ' ' => {
-                return fail_at(spot, "a control character in a text has to be escaped");
+                return fail_at(spot, "a control character in a string has to be escaped");
             }
             Some(c) => text.push(c),
         }
@@ -171,16 +171,13 @@ pub(super) fn parse_heredoc(cursor: &mut Cursor<'_>) -> Result<String, SyntaxErr
     if mark.is_empty() || !mark.chars().all(is_good) {
         return fail_at(
             opened,
-            "`<<` takes a mark of letters and digits, then a new line",
+            "`<<` needs a delimiter of letters and digits, then a new line",
         );
     }
     let mut lines = Vec::new();
     let indent = loop {
         if cursor.next().is_none() {
-            return fail_at(
-                opened,
-                format!("no line ends the text: `{mark}` is missing"),
-            );
+            return fail_at(opened, format!("unterminated heredoc: `{mark}` is missing"));
         }
         let line = cursor.take_while(|c| c != '\n');
         let bare = line.trim_end_matches('\r');

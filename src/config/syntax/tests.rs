@@ -129,53 +129,56 @@ fn comments_of_hcl_may_stand_wherever_blanks_may() {
 
 #[test]
 fn a_mistake_in_hcl_is_told_with_its_line_and_column() {
-    const NO_QUOTE: &str = "the text that begins here has no closing quote on its line";
+    const NO_QUOTE: &str = "the string that begins here has no closing quote on its line";
     let rows = [
-        ("a = ", "1:5 the file ends where a value should be"),
-        ("a = b", "1:5 a text needs quotes"),
-        ("a = 08", "1:5 this is not a number; a text needs quotes"),
-        ("a = 5-3", "1:5 this is not a number; a text needs quotes"),
+        ("a = ", "1:5 expected a value, found the end of the file"),
+        ("a = b", "1:5 a string needs quotes"),
+        ("a = 08", "1:5 this is not a number; a string needs quotes"),
+        ("a = 5-3", "1:5 this is not a number; a string needs quotes"),
         (
             "a = 10.0.0.5",
-            "1:5 this is not a number; a text needs quotes",
+            "1:5 this is not a number; a string needs quotes",
         ),
         (
             "a = 99999999999999999999",
-            "1:5 this is not a number; a text needs quotes",
+            "1:5 this is not a number; a string needs quotes",
         ),
-        ("a = 1.", "1:5 this is not a number; a text needs quotes"),
-        ("a", "1:2 the file ends where `=` or `{` should be"),
-        ("a : 1", "1:3 found ':' where `=` or `{` should be"),
-        ("= 1", "1:1 found '=' where a key should be"),
-        ("a = 1 }", "1:7 found '}' where a key should be"),
+        ("a = 1.", "1:5 this is not a number; a string needs quotes"),
+        ("a", "1:2 expected `=` or `{`, found the end of the file"),
+        ("a : 1", "1:3 expected `=` or `{`, found ':'"),
+        ("= 1", "1:1 expected a key, found '='"),
+        ("a = 1 }", "1:7 expected a key, found '}'"),
         (
             "\n\nports {\n  http = 1\n",
             "3:7 the block that begins here is not closed",
         ),
         ("a = [1,\n 2", "1:5 the list that begins here is not closed"),
-        ("a = [1 2]", "1:8 found '2' where `,` or `]` should be"),
-        ("a = [,]", "1:6 found ',' where a value should be"),
+        ("a = [1 2]", "1:8 expected `,` or `]`, found '2'"),
+        ("a = [,]", "1:6 expected a value, found ','"),
         ("é = \"x\n\"", &format!("1:5 {NO_QUOTE}")),
         ("a = \"x", &format!("1:5 {NO_QUOTE}")),
         (
             "a = \"${x\"",
-            "1:5 the text that begins here has `${` and no `}`",
+            "1:5 the string that begins here has `${` and no `}`",
         ),
         (
             "a = \"\\q\"",
-            "1:6 unknown escape in a text; a backslash is written twice",
+            "1:6 unknown escape in a string; double a literal backslash",
         ),
-        ("a = \"\\ud800\"", "1:6 the escape is no Unicode character"),
-        ("a = \"\\19\"", "1:6 an octal escape has three digits"),
+        (
+            "a = \"\\ud800\"",
+            "1:6 the escape is not a Unicode character",
+        ),
+        ("a = \"\\19\"", "1:6 an octal escape needs three digits"),
         (
             "a = <<EOF\nx\n",
-            "1:5 no line ends the text: `EOF` is missing",
+            "1:5 unterminated heredoc: `EOF` is missing",
         ),
         (
             "a = <<\nx\n",
-            "1:5 `<<` takes a mark of letters and digits, then a new line",
+            "1:5 `<<` needs a delimiter of letters and digits, then a new line",
         ),
-        ("a = <EOF", "1:5 found '<' where `<<` should be"),
+        ("a = <EOF", "1:5 expected `<<`, found '<'"),
         ("/* a\n", "1:1 the comment that begins here is not closed"),
     ];
     check(Format::Hcl, &rows);
@@ -193,7 +196,7 @@ fn json_is_read_strictly() {
             ("{}", ""),
             ("", ""),
             ("{\"a\": 18446744073709551615}", "a=1.8446744073709552e19"),
-            ("[]", "1:1 found '[' where `{` should be"),
+            ("[]", "1:1 expected `{`, found '['"),
             (
                 "{\"a\": 1,}",
                 "1:8 JSON allows no comma after the last item; remove it",
@@ -202,19 +205,22 @@ fn json_is_read_strictly() {
                 "{\"a\": [1,]}",
                 "1:9 JSON allows no comma after the last item; remove it",
             ),
-            ("{\"a\" 1}", "1:6 found '1' where `:` should be"),
-            ("{a: 1}", "1:2 found 'a' where a key in quotes should be"),
-            ("{\"a\": x}", "1:7 a text needs quotes"),
+            ("{\"a\" 1}", "1:6 expected `:`, found '1'"),
+            ("{a: 1}", "1:2 expected a key in quotes, found 'a'"),
+            ("{\"a\": x}", "1:7 a string needs quotes"),
             ("{\"a\": 01}", "1:7 this is not a number"),
             (
                 "{\n\"a\": 1\n\"b\": 2}",
-                "3:1 found '\"' where `,` or `}` should be",
+                "3:1 expected `,` or `}`, found '\"'",
             ),
-            ("{\"a\": 1", "1:1 `}` is missing for what begins here"),
-            ("{} x", "1:4 the file goes on after its closing brace"),
+            (
+                "{\"a\": 1",
+                "1:1 `}` is missing for the bracket opened here",
+            ),
+            ("{} x", "1:4 unexpected content after the closing brace"),
             (
                 "{\"a\": \"\t\"}",
-                "1:8 a control character in a text has to be escaped",
+                "1:8 a control character in a string has to be escaped",
             ),
             (
                 "{\"a\": \"\\ude00\"}",
@@ -222,7 +228,7 @@ fn json_is_read_strictly() {
             ),
             (
                 "{\"a\": 1} // no",
-                "1:10 the file goes on after its closing brace; JSON has no comments",
+                "1:10 unexpected content after the closing brace; JSON has no comments",
             ),
         ],
     );

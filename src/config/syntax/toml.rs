@@ -124,7 +124,7 @@ impl<'de> Visitor<'de> for ItemVisitor {
         if v.is_finite() {
             return Ok(Item::Plain(Tree::Float(v)));
         }
-        Err(E::custom("a setting takes no infinite number"))
+        Err(E::custom("infinite numbers and NaN are not allowed"))
     }
 
     fn visit_str<E>(self, v: &str) -> Result<Item, E> {

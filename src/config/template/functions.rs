@@ -88,13 +88,13 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
         ("limit", [Text(count), Interfaces(list)]) => {
             let count = count
                 .parse()
-                .map_err(|_unfit| "has a template whose limit is no number")?;
+                .map_err(|_unfit| "has a template whose limit is not a number")?;
             Interfaces(list.iter().take(count).cloned().collect())
         }
         ("offset", [Text(count), Interfaces(list)]) => {
             let count: i64 = count
                 .parse()
-                .map_err(|_unfit| "has a template whose offset is no number")?;
+                .map_err(|_unfit| "has a template whose offset is not a number")?;
             let from_end = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
             let skipped = if count < 0 {
                 list.len().saturating_sub(from_end)
@@ -111,7 +111,7 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
         ("join", [Text(by), Text(between), Interfaces(list)]) => Text(join(list, by, between)?),
         _ if NAMES.contains(&name) => {
             return Err(format!(
-                "has a template that gives {name} other arguments than it takes"
+                "has a template that calls {name} with the wrong arguments"
             ));
         }
         _ => {
@@ -169,7 +169,7 @@ fn select(
     mut list: Vec<Interface>,
     is_kept: bool,
 ) -> Result<Vec<Interface>, String> {
-    let wrong = || format!("has a template that selects by {by} {what:?}, which means nothing");
+    let wrong = || format!("has a template with the invalid selector {by} {what:?}");
     let words: Vec<String> = what.to_lowercase().split('|').map(str::to_owned).collect();
     let fits: Filter = match by.to_lowercase().as_str() {
         "name" | "address" => {
@@ -287,9 +287,7 @@ fn sort(by: &str, mut list: Vec<Interface>) -> Result<Vec<Interface>, String> {
             "size" => |a, b| a.bits.cmp(&b.bits),
             "type" => |a, b| a.addr.is_ipv6().cmp(&b.addr.is_ipv6()),
             _ => {
-                return Err(format!(
-                    "has a template that sorts by {word:?}, which means nothing"
-                ));
+                return Err(format!("has a template with the unknown sort key {word:?}"));
             }
         };
         rules.push((compare, word.starts_with('-')));
@@ -308,7 +306,7 @@ fn sort(by: &str, mut list: Vec<Interface>) -> Result<Vec<Interface>, String> {
 /// offset within the network, and `mask` applies a prefix length.
 fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
     let wrong =
-        || format!("has a template that cannot count {what} {by:?}; take a number such as +1");
+        || format!("has a template with invalid math {what} {by:?}; use a number such as +1");
     let (addr, width) = number(one.addr);
     let own = mask(one.bits, width);
     let moved = match what.to_lowercase().as_str() {

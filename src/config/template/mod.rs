@@ -51,15 +51,15 @@ impl Filler<'_> {
                 Node::Show(pipeline) => match self.pipeline(pipeline, dot)? {
                     Value::Text(text) => filled.push_str(&text),
                     Value::Interfaces(_) => {
-                        let why =
-                            "has a template that gives interfaces; end it with | attr \"address\"";
+                        let why = "has a template that returns interfaces; end it with | attr \
+                             \"address\"";
                         return Err(why.to_owned());
                     }
                 },
                 Node::Each(pipeline, inner) => {
                     let Value::Interfaces(all) = self.pipeline(pipeline, dot)? else {
                         return Err(
-                            "has a template whose range is no list of interfaces".to_owned()
+                            "has a template whose range is not a list of interfaces".to_owned()
                         );
                     };
                     for one in all {
@@ -84,7 +84,7 @@ impl Filler<'_> {
             piped = Some(match first {
                 Term::Word(name) => call(name, &args, self.interfaces)?,
                 value if args.is_empty() => self.term(value, dot)?,
-                _ => return Err("has a template that gives a value arguments".to_owned()),
+                _ => return Err("has a template that passes arguments to a value".to_owned()),
             });
         }
         piped.ok_or_else(|| "has an empty template".to_owned())

@@ -53,7 +53,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, String> {
         (rest, is_trimmed) = (after, trims_after);
         let inside = inside.trim();
         if inside == "end" {
-            let (pipeline, outer) = open.pop().ok_or("has a template with an `end` too many")?;
+            let (pipeline, outer) = open.pop().ok_or("has a template with an unmatched `end`")?;
             let inner = std::mem::replace(&mut nodes, outer);
             nodes.push(Node::Each(pipeline, inner));
         } else if let Some(over) = inside.strip_prefix("range ") {
@@ -107,7 +107,7 @@ fn pipeline(text: &str) -> Result<Pipeline, String> {
     let pipeline = commands(&mut chars, 0)?;
     match chars.next() {
         None => Ok(pipeline),
-        Some(_) => Err("has a template with a closing bracket too many".to_owned()),
+        Some(_) => Err("has a template with an unmatched `)`".to_owned()),
     }
 }
 
@@ -133,7 +133,7 @@ fn commands(chars: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Pipeline, S
                 chars.next();
                 let inner = commands(chars, depth + 1)?;
                 if chars.next() != Some(')') {
-                    return Err("has a template with a bracket that is not closed".to_owned());
+                    return Err("has a template with an unmatched `(`".to_owned());
                 }
                 Term::Inner(inner)
             }
@@ -168,7 +168,7 @@ fn word(chars: &mut Peekable<Chars<'_>>) -> Result<Term, String> {
         word.push(c);
     }
     match word.chars().next() {
-        None => Err("has a template with a character that means nothing there".to_owned()),
+        None => Err("has a template with an unexpected character".to_owned()),
         Some('.') if word == "." => Ok(Term::Dot),
         Some(c) if c.is_ascii_alphabetic() => Ok(Term::Word(word)),
         Some(_) => Ok(Term::Text(word)),

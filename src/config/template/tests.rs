@@ -103,7 +103,7 @@ fn a_template_that_is_wrong_is_told_with_what_is_wrong() {
         ),
         (
             "{{ GetInterfaceIP }}",
-            "gives GetInterfaceIP other arguments",
+            "calls GetInterfaceIP with the wrong arguments",
         ),
         (
             "{{ GetPrivateInterfaces }}",
@@ -111,19 +111,19 @@ fn a_template_that_is_wrong_is_told_with_what_is_wrong() {
         ),
         (
             "{{ GetAllInterfaces | include \"name\" \"(\" | attr \"address\" }}",
-            "which means nothing",
+            "invalid selector",
         ),
         (
             "{{ GetAllInterfaces | attr \"colour\" }}",
             "unknown attribute",
         ),
         ("{{ range GetAllInterfaces }}x", "has no `{{ end }}`"),
-        ("{{ end }}", "`end` too many"),
-        ("{{ (GetPrivateIP }}", "bracket that is not closed"),
+        ("{{ end }}", "unmatched `end`"),
+        ("{{ (GetPrivateIP }}", "unmatched `(`"),
         ("{{ }}", "empty template"),
         (
             "{{ GetAllInterfaces | math \"address\" \"1\" | attr \"address\" }}",
-            "take a number such as +1",
+            "use a number such as +1",
         ),
     ];
     for (text, wanted) in rows {

@@ -23,16 +23,16 @@ fn an_address_to_advertise_is_chosen_only_if_there_is_no_doubt() {
     assert_eq!(
         on(&[], "--log-json"),
         Err(
-            "No private IPv4 address found; bind_addr is 0.0.0.0, so others need to be told which \
-             address to use: please configure one with 'bind' and/or 'advertise'"
+            "No private IPv4 address found; bind_addr is 0.0.0.0, so an advertise address is \
+             required: please configure one with 'bind' and/or 'advertise'"
                 .to_owned()
         )
     );
     assert_eq!(
         on(&["10.0.0.1", "10.0.0.2"], "--log-json"),
         Err(
-            "Multiple private IPv4 addresses found; bind_addr is 0.0.0.0, so others need to be \
-             told which address to use (10.0.0.1, 10.0.0.2): please configure one with 'bind' \
+            "Multiple private IPv4 addresses found; bind_addr is 0.0.0.0, so an advertise address \
+             is required (10.0.0.1, 10.0.0.2): please configure one with 'bind' \
              and/or 'advertise'"
                 .to_owned()
         )
@@ -53,7 +53,7 @@ fn an_address_that_cannot_be_bound_is_refused_with_the_reason() {
         ("localhost", "must be an ip address"),
         (
             "{{ GetInterfaceIP \"eth9\" }}",
-            "fits no interface of this machine, which has eth0 10.0.0.7",
+            "matches no interface of this machine, which has eth0 10.0.0.7",
         ),
         (
             "{{ GetPrivatIP }}",
@@ -72,8 +72,8 @@ fn two_listeners_on_one_address_are_refused() {
     assert_eq!(
         told,
         [
-            "Serf LAN address 0.0.0.0:8301 already configured for RPC (give ports.serf_lan or \
-          ports.server another port)"
+            "Serf LAN address 0.0.0.0:8301 already configured for RPC (change ports.serf_lan or \
+             ports.server)"
         ]
     );
     assert_eq!(mistakes(&[DATA, "--http-port=8300"]).len(), 1);

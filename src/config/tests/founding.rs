@@ -13,13 +13,13 @@ fn contradictions_about_bootstrap_are_told_in_the_words_of_consul_and_with_their
         (
             &["--bootstrap"],
             "'bootstrap = true' requires 'server = true' (bootstrap = true from -bootstrap, \
-             server = false from default; give -server, or take bootstrap away)",
+             server = false from default; add -server, or remove bootstrap)",
         ),
         (
             &["--bootstrap-expect=1"],
             "'bootstrap = true' requires 'server = true' (bootstrap_expect = 1 from \
-             -bootstrap-expect, server = false from default; give -server, or take \
-             bootstrap_expect away)",
+             -bootstrap-expect, server = false from default; add -server, or remove \
+             bootstrap_expect)",
         ),
         (
             &["--server", "--hcl=\n bootstrap_expect = -1"],
@@ -29,19 +29,19 @@ fn contradictions_about_bootstrap_are_told_in_the_words_of_consul_and_with_their
         (
             &["--bootstrap-expect=3", "--server=false"],
             "'bootstrap_expect > 0' requires 'server = true' (bootstrap_expect = 3 from \
-             -bootstrap-expect, server = false from -server; give -server, or take \
-             bootstrap_expect away)",
+             -bootstrap-expect, server = false from -server; add -server, or remove \
+             bootstrap_expect)",
         ),
         (
             &["--dev", "--bootstrap-expect=3"],
             "'bootstrap_expect > 0' not allowed in dev mode (bootstrap_expect = 3 from \
-             -bootstrap-expect, -dev; take one of them away)",
+             -bootstrap-expect, -dev; remove one of them)",
         ),
         (
             &["--server", "--bootstrap", "--bootstrap-expect=3"],
             "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive \
              (bootstrap_expect = 3 from -bootstrap-expect, bootstrap = true from -bootstrap; \
-             take bootstrap away)",
+             remove bootstrap)",
         ),
     ];
     for (words, wanted) in rows {
@@ -78,8 +78,8 @@ fn contradictions_keep_the_order_of_consul() {
 #[test]
 fn warnings_about_bootstrap_are_those_of_consul() {
     const ALONE: &str = "bootstrap = true: do not enable unless necessary";
-    const ONE: &str = "bootstrap_expect is set to 1: this server founds a cluster alone, unless \
-                       its sources list others that do not answer";
+    const ONE: &str = "bootstrap_expect is set to 1: this server bootstraps a cluster alone, unless \
+                       its join sources list other servers that do not respond";
     let rows: &[Row<'_>] = &[
         (&[], &[]),
         (&["--bootstrap"], &[ALONE]),

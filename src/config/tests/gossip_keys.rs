@@ -27,9 +27,9 @@ fn accepted_keys_are_few_and_stand_beside_the_one_that_seals() {
         (
             Some(0),
             &[1, 2, 3, 4, 5, 6, 7, 8, 9][..],
-            "one key too many",
+            "exceeds the limit of 8 keys",
         ),
-        (None, &[1], "is beside encrypt, which is not set"),
+        (None, &[1], "requires encrypt to be set"),
     ] {
         let told = with(own, accepted).unwrap_err().to_string();
         assert!(told.contains(why), "{told}");

@@ -37,14 +37,15 @@ fn every_mistake_is_told_at_once_with_its_place() {
         "a.hcl:7:1: server takes true or false, not \"maybe\"",
         "a.hcl:8:1: invalid config key log_levle; did you mean log_level?",
         "b.json:2:3: invalid config key bind; did you mean bind_addr?",
-        "c.toml:2:3: retry_join takes a list of texts, not a list",
-        "failed to parse d.hcl:2:10: a text needs quotes",
+        "c.toml:2:3: retry_join takes a list of strings, not a list",
+        "failed to parse d.hcl:2:10: a string needs quotes",
         "-http-port: ports.http takes a whole number, not \"x\"",
         "b.json:3:3: retry_interval = \"30\" is an invalid duration: has no unit; write one, such \
          as 30s or 1h30m",
-        "c.toml:3:1: retry_max = \"5000000000\" is out of range; take 0 to 4294967295",
+        "c.toml:3:1: retry_max = \"5000000000\" is out of range; use 0 to 4294967295",
         "-client: client_addr = \"here\" must be an ip address",
-        "-log-level: log_level = \"loud\" is no log level; valid log levels are: [TRACE DEBUG INFO \
+        "-log-level: log_level = \"loud\" is not a log level; valid log levels are: [TRACE DEBUG \
+         INFO \
          WARN ERROR]",
     ];
     assert_eq!(told, wanted);
@@ -188,8 +189,8 @@ fn a_node_needs_a_name_and_a_place_for_its_data() {
     let told = load_on(&nameless, &[])
         .expect_err("nothing is given")
         .to_string();
-    let wanted = "node_name cannot be empty: this machine has no host name; give -node or \
-                  node_name\ndata_dir cannot be empty: give -data-dir or data_dir, or -dev to \
+    let wanted = "node_name cannot be empty: this machine has no host name; set -node or \
+                  node_name\ndata_dir cannot be empty: set -data-dir or data_dir, or use -dev to \
                   keep everything in memory";
     assert_eq!(told, wanted);
     let dev = load(&["--dev", DATA]).unwrap();
@@ -335,7 +336,7 @@ fn what_cannot_be_read_is_told_and_the_rest_is_still_checked() {
         "dev: ",
         "file odd has unknown extension; must be .hcl, .json or .toml, or config format must be set",
         "config: Open failed on gone.hcl. ",
-        "big.hcl is larger than 1048576 bytes; no configuration needs that much",
+        "big.hcl is larger than 1048576 bytes, the limit for a configuration file",
         "failed to parse latin.hcl:2: the file is not UTF-8",
         "-bind: bind_addr = \"x\" must be an ip address",
     ];
@@ -369,7 +370,7 @@ fn words_after_the_flags_are_told_with_what_was_meant() {
     let rows: &[(&[&str], &str)] = &[
         (
             &["--join=10.0.0.1", "10.0.0.2", "10.0.0.3"],
-            "Unexpected extra arguments: [10.0.0.2 10.0.0.3]; write -join before each address",
+            "Unexpected extra arguments: [10.0.0.2 10.0.0.3]; repeat -join before each address",
         ),
         (
             &[
@@ -382,7 +383,7 @@ fn words_after_the_flags_are_told_with_what_was_meant() {
         ),
         (
             &["--server", "false"],
-            "Unexpected extra arguments: [false]; a switch takes its value after `=`, as in \
+            "Unexpected extra arguments: [false]; a boolean flag takes its value after `=`, as in \
              -server=false",
         ),
     ];

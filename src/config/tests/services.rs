@@ -76,7 +76,7 @@ fn recursors_are_addresses_templates_or_names() {
         ["10.0.0.2:53", "[::1]:5353", "127.0.0.1:54", "10.0.0.7:53"]
     );
     assert!(
-        told.warnings[0].contains("\"localhost:x\" is left out"),
+        told.warnings[0].contains("\"localhost:x\" is ignored"),
         "{:?}",
         told.warnings
     );

@@ -59,7 +59,7 @@ fn what_does_not_go_together_is_told_in_consuls_words() {
         ),
         ("cert_file = \"a\"", "cert_file is given without key_file"),
         ("key_file = \"a\"", "key_file is given without cert_file"),
-        ("tls_min_version = \"TLSv9\"", "is no version"),
+        ("tls_min_version = \"TLSv9\"", "is not a TLS version"),
     ];
     for (text, wanted) in rows {
         let found = mistakes(&[
@@ -153,7 +153,7 @@ fn https_without_a_certificate_is_told_and_never_the_only_api() {
     let words = ["--data-dir=/data", "--https-port=8501"];
     let loaded = load(&words).unwrap();
     assert_eq!(loaded.config.api_ports().len(), 1);
-    let told = "nothing is served over HTTPS: ports.https needs a certificate; set cert_file and key_file \
+    let told = "HTTPS is disabled: ports.https needs a certificate; set cert_file and key_file \
                 in tls.https";
     assert_eq!(loaded.warnings, [told]);
     let told = mistakes(&[words[0], words[1], "--http-port=-1"]);
