@@ -1,4 +1,4 @@
-//! Commands of Consul that do not exist here, with the reason and what to do instead.
+//! Unsupported Consul commands, with the reason and what to do instead.
 
 use std::ffi::OsString;
 
@@ -27,8 +27,7 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
             "config delete",
         ],
         "config entries are part of the service mesh, which is not supported; `config explain` \
-         shows the \
-         settings of an agent",
+         shows the settings of an agent",
     ),
     (
         &["peering", "services export", "services exported-services"],

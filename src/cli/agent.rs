@@ -14,7 +14,7 @@ use crate::telemetry::{self, Format, Level, Outputs};
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
-    let loaded = config::load(matches, check_query).map_err(|errors| refusal(&errors))?;
+    let loaded = config::load(matches, check_query).map_err(|errors| config_failure(&errors))?;
     let config = loaded.config;
     if let Some(dir) = &config.data_dir {
         DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;
@@ -47,7 +47,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))
 }
 
-/// Where the log goes besides standard output.
+/// Opens the configured log file and syslog output.
 fn outputs(config: &Config) -> Result<Outputs, Failure> {
     let mut outputs = Outputs::default();
     if let Some(path) = &config.log_file {
@@ -78,8 +78,8 @@ pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
         .collect()
 }
 
-/// One line for each error.
-pub(super) fn refusal(errors: &ConfigErrors) -> Failure {
+/// Formats configuration errors for printing, one per line.
+pub(super) fn config_failure(errors: &ConfigErrors) -> Failure {
     let lines: Vec<String> = errors.iter().map(|error| format!("==> {error}")).collect();
     Failure::new(lines.join("\n"))
 }

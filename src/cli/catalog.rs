@@ -14,7 +14,7 @@ use crate::http::{Client, ClientError, Got};
 const NO_NODES: &str = "No nodes match the given query - try expanding your search.";
 const NO_SERVICES: &str = "No services match the given query - try expanding your search.";
 
-/// How many characters of an id are shown.
+/// How many characters of a node ID are shown without `-detailed`.
 const ID_SHOWN: usize = 8;
 
 #[derive(Debug, clap::Subcommand)]

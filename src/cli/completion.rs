@@ -2,13 +2,15 @@
 //!
 //! The shell runs the program with the unfinished line in `COMP_LINE`, and reads one candidate per
 //! line. Consul works in the same way, so an existing `complete -C consul consul` stays valid.
-//! Generated scripts (`clap_complete`) are not used, because they offer no flags with one dash.
+//! Generated scripts (`clap_complete`) are not used, because they cannot complete single-dash flags
+//! such as `-server`.
 
 use clap::{Arg, Command};
 
 use super::World;
 
-/// The variables in which a shell passes the line, and the position of the cursor in characters.
+/// The environment variables in which a shell passes the line being typed and the cursor position.
+/// The position counts characters.
 pub(super) const LINE: &str = "COMP_LINE";
 pub(super) const POINT: &str = "COMP_POINT";
 

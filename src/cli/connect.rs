@@ -89,8 +89,7 @@ pub(super) struct AgentOptions {
         long,
         value_name = "NAME",
         help = "Server name to verify in the agent's certificate, if it differs from the address \
-                [env: \
-                QUORATE_TLS_SERVER_NAME, CONSUL_TLS_SERVER_NAME]"
+                [env: QUORATE_TLS_SERVER_NAME, CONSUL_TLS_SERVER_NAME]"
     )]
     tls_server_name: Option<String>,
 
@@ -103,7 +102,7 @@ pub(super) struct AgentOptions {
     _partition: Option<String>,
 }
 
-/// Options of commands that the servers carry out.
+/// Options for commands whose requests the agent forwards to the leader.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "HTTP API options")]
 pub(super) struct ServerOptions {
@@ -117,7 +116,7 @@ pub(super) struct ServerOptions {
 }
 
 impl ServerOptions {
-    /// The options as parameters of a request.
+    /// The options as HTTP query parameters.
     pub(super) fn params(&self) -> Vec<(&str, &str)> {
         let datacenter = self.datacenter.as_deref();
         datacenter.map(|name| ("dc", name)).into_iter().collect()
@@ -138,7 +137,7 @@ pub(super) struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// The options as parameters of a request.
+    /// The options as HTTP query parameters.
     pub(super) fn params(&self) -> Vec<(&str, &str)> {
         let datacenter = self.datacenter.as_deref().map(|name| ("dc", name));
         let stale = self.stale.then_some(("stale", ""));
@@ -227,7 +226,7 @@ fn named<'a>(env: &'a Environment, name: &str) -> Option<(String, &'a str)> {
     })
 }
 
-/// A variable with a boolean value.
+/// Reads a boolean environment variable. Returns `unset` if it is not set.
 fn switch(env: &Environment, name: &str, unset: bool) -> Result<bool, String> {
     let Some((full, value)) = named(env, name) else {
         return Ok(unset);

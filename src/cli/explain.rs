@@ -4,13 +4,13 @@
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use serde_json::json;
 
-use super::agent::{check_query, refusal};
+use super::agent::{check_query, config_failure};
 use super::format::{Format, print_json};
 use super::table::columns;
 use super::{Failure, World};
 use crate::config;
 
-/// The command, which accepts all flags of `agent`.
+/// Builds the `config` command. Its `explain` subcommand accepts all flags of `agent`.
 pub(super) fn command() -> Command {
     let explain = Format::augment_args(config::command())
         .name("explain")
@@ -29,7 +29,8 @@ pub(super) fn command() -> Command {
 
 /// Prints the settings. `matches` are those of the subcommand.
 pub(super) fn run(matches: &ArgMatches, world: &mut World) -> Result<(), Failure> {
-    let explained = config::explain(matches, check_query).map_err(|errors| refusal(&errors))?;
+    let explained =
+        config::explain(matches, check_query).map_err(|errors| config_failure(&errors))?;
     if Format::from_arg_matches(matches).is_ok_and(Format::is_json) {
         let object = |one: &config::Explained| json!({"Key": one.key, "Value": one.value, "From": one.from, "Note": one.note});
         return print_json(&explained.iter().map(object).collect::<Vec<_>>(), world);

@@ -105,7 +105,7 @@ impl Info {
         Ok(if is_ready { DONE } else { NOT_READY })
     }
 
-    /// The current state for `-watch`.
+    /// Fetches the agent's state for one refresh of `-watch`.
     async fn frame(&self, client: &Client, is_drawn: bool) -> Result<Frame, Failure> {
         if self.why {
             let why: WhyJson = fetch(client, WHY).await?;
@@ -146,7 +146,7 @@ async fn fetch<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Fa
     decoded.map_err(|error| failure(&error))
 }
 
-/// Groups and values, both sorted by name.
+/// Formats the statistics: a heading per group, such as `raft:`, then its `name = value` lines.
 fn values(stats: &Stats) -> Vec<String> {
     let groups = stats.iter();
     groups

@@ -44,9 +44,9 @@ impl Join {
         let count = self.addresses.len();
         for (place, address) in (1..).zip(&self.addresses) {
             let what = format!("Joining {address} ({place} of {count})");
-            let asking = client.put("/v1/agent/join/", address, &params, Bytes::new());
-            let asked = wait_for(world, &what, asking).await;
-            match asked {
+            let request = client.put("/v1/agent/join/", address, &params, Bytes::new());
+            let response = wait_for(world, &what, request).await;
+            match response {
                 Ok(_empty) => joined += 1,
                 Err(error) => {
                     let text = format!("Error joining address '{address}': {error}");

@@ -72,8 +72,8 @@ impl Leave {
 /// Waits one poll interval, then fetches the leave's progress messages from `/v1/agent/why`.
 async fn seen_stages(client: &Client) -> Vec<String> {
     tokio::time::sleep(POLL_INTERVAL).await;
-    let asked = client.get("/v1/agent/why", "", &[]).await;
-    let why: Option<WhyJson> = asked.and_then(|got| got.json()).ok();
+    let response = client.get("/v1/agent/why", "", &[]).await;
+    let why: Option<WhyJson> = response.and_then(|got| got.json()).ok();
     let line = why.filter(|why| why.code == Reason::Leaving.code());
     let line = line.map(|why| why.line).unwrap_or_default();
     let (_, stages) = line.split_once(": ").unwrap_or_default();
@@ -121,10 +121,10 @@ impl ForceLeave {
         let mut params = Vec::from_iter(self.prune.then_some(("prune", "")));
         params.extend(self.wan.then_some(("wan", "1")));
         let client = self.agent.client(&world.env)?;
-        let asked = client
+        let response = client
             .put("/v1/agent/force-leave/", name, &params, Bytes::new())
             .await;
-        asked.map_err(Failure::context("Error force leaving"))?;
+        response.map_err(Failure::context("Error force leaving"))?;
         Ok(())
     }
 }

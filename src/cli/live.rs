@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a request may take before the command prints what it is waiting for.
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
-/// The state of the agent at one moment.
+/// The output of one refresh of `-watch`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Frame {
     /// The parts that are drawn in a terminal, from top to bottom.
@@ -68,11 +68,11 @@ fn show(world: &mut World, before: Option<&Frame>, now: &Frame) {
 }
 
 fn draw(world: &mut World, parts: &[Part]) {
-    let foot = format!(
+    let footer = format!(
         "{}, refreshed every second until Ctrl-C",
         World::time_of_day()
     );
-    let screen = screen(parts, &foot, world.out.size());
+    let screen = screen(parts, &footer, world.out.size());
     world.out.raw(screen);
 }
 
@@ -80,12 +80,12 @@ fn draw(world: &mut World, parts: &[Part]) {
 fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Vec<String> {
     let changed = new
         .iter()
-        .filter(|(about, line)| old.get(*about) != Some(*line))
+        .filter(|(key, line)| old.get(*key) != Some(*line))
         .map(|(_, line)| sanitize_line(line));
     let gone = old
         .keys()
-        .filter(|about| !new.contains_key(*about))
-        .map(|about| format!("{}  gone", sanitize_line(about)));
+        .filter(|key| !new.contains_key(*key))
+        .map(|key| format!("{}  gone", sanitize_line(key)));
     changed.chain(gone).collect()
 }
 

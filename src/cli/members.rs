@@ -16,7 +16,8 @@ use crate::http::{Client, MemberJson};
 const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];
 
 /// Columns that are left out in a narrow terminal, least important first. The partition is the same
-/// for all members, the segment follows from the member's type, and the others are usually equal.
+/// for all members, the segment follows from the member's type, and the other three rarely differ
+/// between members.
 const OPTIONAL_COLUMNS: [&str; 5] = ["Partition", "Segment", "Protocol", "DC", "Build"];
 
 /// List the cluster members known to the agent
@@ -81,12 +82,12 @@ impl Members {
         let mut params = vec![("segment", self.segment.as_str())];
         params.extend(self.wan.then_some(("wan", "1")));
         params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
-        let asked = client.get("/v1/agent/members", "", &params).await;
-        let members: Result<Vec<MemberJson>, _> = asked.and_then(|got| got.json());
+        let response = client.get("/v1/agent/members", "", &params).await;
+        let members: Result<Vec<MemberJson>, _> = response.and_then(|got| got.json());
         let mut members = members.map_err(Failure::context("Error retrieving members"))?;
-        members.retain(|member| status.is_match(status_word(member)));
-        members.iter_mut().for_each(complete);
-        members.sort_by_cached_key(order);
+        members.retain(|member| status.is_match(status_name(member)));
+        members.iter_mut().for_each(add_display_tags);
+        members.sort_by_cached_key(sort_key);
         Ok(members)
     }
 
@@ -134,12 +135,12 @@ impl Members {
 
 /// The sort key of a member: segment, then name. Servers come first, because their segment is
 /// `<all>`, which sorts before every other segment.
-fn order(member: &MemberJson) -> (String, String) {
+fn sort_key(member: &MemberJson) -> (String, String) {
     (tag(member, "segment").to_owned(), member.name.clone())
 }
 
 /// Adds the tags that `consul members` adds for display: `ap` (the partition) and `segment`.
-fn complete(member: &mut MemberJson) {
+fn add_display_tags(member: &mut MemberJson) {
     let segment = match (is_server(member), tag(member, "segment")) {
         (true, _) => "<all>",
         (false, "") => "<default>",
@@ -163,7 +164,7 @@ fn overview(members: &[MemberJson]) -> Vec<Vec<String>> {
     ];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
     rows.extend(members.iter().map(|member| {
-        let mut row = start(member);
+        let mut row = common_cells(member);
         row.extend(match tag(member, "role") {
             "consul" => role("server", member),
             "node" => role("client", member),
@@ -199,23 +200,23 @@ fn detailed(members: &[MemberJson]) -> Vec<Vec<String>> {
             .tags
             .iter()
             .map(|(name, value)| format!("{name}={value}"));
-        let mut row = start(member);
+        let mut row = common_cells(member);
         row.push(tags.collect::<Vec<_>>().join(","));
         row
     }));
     rows
 }
 
-fn start(member: &MemberJson) -> Vec<String> {
+fn common_cells(member: &MemberJson) -> Vec<String> {
     let ip: Result<IpAddr, _> = member.addr.parse();
     let address = ip.map_or_else(
         |_not_an_ip| format!("{}:{}", member.addr, member.port),
         |ip| SocketAddr::new(ip, member.port).to_string(),
     );
-    vec![member.name.clone(), address, status_word(member).to_owned()]
+    vec![member.name.clone(), address, status_name(member).to_owned()]
 }
 
-fn status_word(member: &MemberJson) -> &'static str {
+fn status_name(member: &MemberJson) -> &'static str {
     let word = STATUSES.get(usize::from(member.status));
     word.copied().unwrap_or("none")
 }

@@ -1,5 +1,5 @@
 //! The command line, with one file per command. A command queries an agent over HTTP, or calls
-//! another module, and prints the result; it decides nothing.
+//! another module, and prints the result; it contains no cluster logic.
 //!
 //! Commands, options, messages, columns and exit codes are Consul's, except for the name of the
 //! program. The environment is read only here.
@@ -56,24 +56,24 @@ use std::process::ExitCode;
 
 use clap::{FromArgMatches, Subcommand};
 
-/// What the program is for.
+/// The summary at the top of `quorate -help`.
 const ABOUT: &str = "Joins machines into one cluster, and serves its nodes, services and keys";
 
-/// Success.
+/// The exit code for success.
 const DONE: u8 = 0;
-/// Failure, or wrong usage.
+/// The exit code for a failure or wrong usage.
 const FAILED: u8 = 1;
 /// The exit code if nothing matches, or if fewer addresses were found than requested.
 const NOTHING: u8 = 2;
-/// The agent is not ready (`info -why`).
+/// The exit code of `info -why` if the agent is not ready.
 const NOT_READY: u8 = 2;
-/// The result of `discover` is incomplete.
+/// The exit code of `discover` if its result is incomplete.
 const PARTIAL: u8 = 3;
 /// The name of the `agent` command, whose options are generated from `config::settings`.
 const AGENT: &str = "agent";
 /// The name of the `config` command, whose subcommand takes the same options as `agent`.
 const CONFIG: &str = "config";
-/// Unknown command.
+/// The exit code for an unknown command.
 const NO_COMMAND: u8 = 127;
 
 /// Everything that a command uses from its process: streams and environment, but not the network.
@@ -115,7 +115,7 @@ impl World {
 }
 
 impl fmt::Debug for World {
-    /// Environment variables may contain secrets.
+    /// Omits the values of environment variables, which may be secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("World")
             .field("out", &self.out)

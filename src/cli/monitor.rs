@@ -38,7 +38,7 @@ impl Monitor {
         let log = client.stream("/v1/agent/monitor", &params, None).await;
         let mut log = log.map_err(Failure::context("Error starting monitor"))?;
         while let Ok(Some(lines)) = log.next().await {
-            // The agent has escaped control characters.
+            // No sanitizing is needed, because the agent has already escaped control characters.
             world.out.raw(lines);
             world.out.flush();
             if world.out.is_broken() {

@@ -101,7 +101,7 @@ impl Out {
         self.raw("\n");
     }
 
-    /// Prints bytes of the result unchanged.
+    /// Prints bytes on standard output without sanitizing them.
     pub fn raw(&mut self, bytes: impl AsRef<[u8]>) {
         let written = self.stdout.write_all(bytes.as_ref());
         self.is_broken |= written.is_err();

@@ -62,17 +62,17 @@ pub(super) fn parse(
     }
     let names = names(command, &words);
     let wrong = if names.is_empty() { NO_COMMAND } else { FAILED };
-    let (words, mistakes) = from_go_style(command, words);
-    if !mistakes.is_empty() {
+    let (words, errors) = from_go_style(command, words);
+    if !errors.is_empty() {
         let below = named(command, &names);
         let name = below.get_bin_name().unwrap_or_else(|| below.get_name());
-        let line = |mistake: &FlagError| match mistake {
+        let line = |error: &FlagError| match error {
             FlagError::Unknown { nearest: None, .. } => {
-                format!("{mistake}; `{name} -h` lists the flags")
+                format!("{error}; `{name} -h` lists the flags")
             }
-            _ => mistake.to_string(),
+            _ => error.to_string(),
         };
-        let mut lines: Vec<String> = mistakes.iter().map(line).collect();
+        let mut lines: Vec<String> = errors.iter().map(line).collect();
         // Report invalid values of `agent` flags too. The configuration loader finds them, because
         // clap accepts any value for those flags.
         if let Ok(matches) = command.try_get_matches_from_mut(words)

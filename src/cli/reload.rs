@@ -19,8 +19,8 @@ impl Reload {
     /// Requests the reload, and waits for the result.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let asked = client.put("/v1/agent/reload", "", &[], Bytes::new()).await;
-        asked.map_err(Failure::context("Error reloading"))?;
+        let response = client.put("/v1/agent/reload", "", &[], Bytes::new()).await;
+        response.map_err(Failure::context("Error reloading"))?;
         world.out.line("Configuration reload triggered");
         Ok(())
     }

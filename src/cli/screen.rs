@@ -59,7 +59,7 @@ impl Part {
 
 /// The output for a terminal of this size. Rows that do not fit are left out, because they would
 /// make the terminal scroll.
-pub(super) fn screen(parts: &[Part], foot: &str, (rows, width): (usize, usize)) -> String {
+pub(super) fn screen(parts: &[Part], footer: &str, (rows, width): (usize, usize)) -> String {
     let mut lines: Vec<String> = parts.iter().flat_map(|part| part.rows(width)).collect();
     // Reserve three rows at the bottom: an empty line, the footer, and the line with the cursor.
     let room = rows.saturating_sub(3).max(1);
@@ -69,7 +69,7 @@ pub(super) fn screen(parts: &[Part], foot: &str, (rows, width): (usize, usize)) 
         lines.push(format!("... {more} more lines; enlarge the terminal"));
     }
     let mut screen = HOME.to_owned();
-    for line in lines.iter().map(String::as_str).chain(["", foot]) {
+    for line in lines.iter().map(String::as_str).chain(["", footer]) {
         // Clear before writing: after a line that fills its row, clearing would remove the last
         // character.
         screen.push_str(END_LINE);
@@ -101,24 +101,24 @@ fn narrowed(mut rows: Vec<Vec<String>>, optional: &[&str], width: usize) -> Vec<
 }
 
 /// The characters of a line, sanitized and with tabs expanded. Each counts as one column.
-fn letters(line: &str) -> Vec<char> {
+fn chars(line: &str) -> Vec<char> {
     sanitize_line(&line.replace('\t', TAB)).chars().collect()
 }
 
 /// Truncates a line to `width` columns. A truncated line ends with the `CUT` marker.
 fn cut(line: &str, width: usize) -> String {
-    let letters = letters(line);
-    if letters.len() <= width {
-        return letters.into_iter().collect();
+    let chars = chars(line);
+    if chars.len() <= width {
+        return chars.into_iter().collect();
     }
-    let kept = letters.iter().take(width.saturating_sub(CUT.len()));
+    let kept = chars.iter().take(width.saturating_sub(CUT.len()));
     kept.copied().chain(CUT.chars()).take(width).collect()
 }
 
 /// The rows of a wrapped line.
 fn wrapped(line: &str, width: usize, indent: usize) -> Vec<String> {
-    let letters = letters(line);
-    let (first, rest) = letters.split_at(letters.len().min(width.max(1)));
+    let chars = chars(line);
+    let (first, rest) = chars.split_at(chars.len().min(width.max(1)));
     let mut rows = vec![String::from_iter(first)];
     let blank = " ".repeat(indent);
     let further = rest.chunks((width - indent).max(1));

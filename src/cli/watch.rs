@@ -171,7 +171,7 @@ impl Watch {
         let ended = async {
             let mut child = command.spawn()?;
             if let Some(mut stdin) = child.stdin.take() {
-                // The program need not read its input.
+                // Ignore write errors: the program may exit without reading its input.
                 drop(stdin.write_all(format!("{answer}\n").as_bytes()).await);
             }
             child.wait().await

@@ -28,7 +28,7 @@ pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     lines
 }
 
-/// The reason on one line.
+/// The agent's reason code, such as `no-leader`, followed by its one-line summary.
 pub(super) fn headline(why: &WhyJson) -> String {
     format!("{}: {}", why.code, why.line)
 }

@@ -60,7 +60,7 @@ with_unset! {
         pub retry_interval: Duration,
         /// The number of join attempts before giving up; `None` for no limit.
         pub retry_max: Option<u32>,
-        /// More join sources, with the same meaning as `retry_join`.
+        /// Additional addresses to join, with the same meaning as `retry_join`.
         pub start_join: Texts,
         /// At startup, rejoin the previously known members even if this agent had left the cluster.
         pub rejoin_after_leave: bool,
@@ -104,7 +104,7 @@ with_unset! {
         pub ports: Ports = Ports { server: 0, serf_lan: 0, http: None },
         /// The port of the API over TLS, `ports.https`; `None` if it is off.
         pub https_port: Option<u16>,
-        /// The settings of DNS.
+        /// The DNS settings.
         pub dns: DnsConfig = DnsConfig::unset()?,
         /// The settings of the HTTP API, except addresses.
         pub http: HttpConfig,

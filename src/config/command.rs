@@ -101,7 +101,7 @@ fn setting_arg(setting: &Setting) -> Option<Arg> {
     })
 }
 
-/// The given command line.
+/// The arguments of `quorate agent`, not yet validated.
 #[derive(Default)]
 pub(super) struct CommandLine {
     /// The value of `-dev`.

@@ -17,15 +17,15 @@ use crate::types::parse_switch;
 pub(super) struct ShapeError {
     /// Where the value was set.
     pub(super) place: Place,
-    /// The value, for the error.
+    /// The value as the error message shows it.
     pub(super) found: String,
 }
 
 /// The decoded values, each with where it was set, or an error for the first with a wrong type.
 type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 
-/// Splits a setting's value into pieces that each become a figment layer: one for a scalar, one per
-/// list element or map entry, and none for `null`.
+/// Converts a parsed value to the setting's type. Lists and maps are split into their elements, so
+/// that each element keeps its own file position. `null` yields nothing.
 pub(super) fn decode(setting: &Setting, tree: Tree, place: &Place) -> Decoded {
     match (setting.kind, tree) {
         (_, Tree::Null) => Ok(Vec::new()),
@@ -51,7 +51,7 @@ pub(super) fn decode(setting: &Setting, tree: Tree, place: &Place) -> Decoded {
 fn decode_list(tree: Tree, place: &Place) -> Decoded {
     let items = match tree {
         Tree::Text(text) if text.is_empty() => return Ok(Vec::new()),
-        Tree::List(items) => items.into_iter().map(|(spot, item)| (item, place.at(spot))),
+        Tree::List(items) => items.into_iter().map(|(pos, item)| (item, place.at(pos))),
         other => return Ok(vec![(element(&other, place)?, place.clone())]),
     };
     items
@@ -68,7 +68,7 @@ fn decode_map(tree: Tree, place: &Place) -> Decoded {
     match tree {
         Tree::Block(entries) => {
             let pair = |entry: Entry| {
-                let place = place.at(entry.spot);
+                let place = place.at(entry.pos);
                 let text = match &entry.value {
                     Tree::Null => String::new(),
                     other => to_text(other).ok_or_else(|| shape(other, &place))?,
@@ -79,7 +79,7 @@ fn decode_map(tree: Tree, place: &Place) -> Decoded {
         }
         Tree::List(items) => {
             let blocks = items.into_iter();
-            let decoded = blocks.map(|(spot, item)| decode_map(item, &place.at(spot)));
+            let decoded = blocks.map(|(pos, item)| decode_map(item, &place.at(pos)));
             Ok(decoded.collect::<Result<Vec<_>, _>>()?.concat())
         }
         other => Err(shape(&other, place)),
@@ -90,7 +90,7 @@ fn decode_blocks(tree: Tree, place: &Place) -> Decoded {
     match tree {
         Tree::List(items) => {
             let blocks = items.into_iter();
-            let decoded = blocks.map(|(spot, item)| decode_blocks(item, &place.at(spot)));
+            let decoded = blocks.map(|(pos, item)| decode_blocks(item, &place.at(pos)));
             Ok(decoded.collect::<Result<Vec<_>, _>>()?.concat())
         }
         block @ Tree::Block(_) => {

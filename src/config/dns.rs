@@ -1,4 +1,4 @@
-//! The settings of DNS.
+//! The DNS settings.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::macros::{with_unset, words};
 
 with_unset! {
-    /// The settings of DNS. Unless noted, each field is the setting with the same name in
+    /// The DNS settings. Unless noted, each field is the setting with the same name in
     /// `dns_config`.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct DnsConfig {
@@ -19,7 +19,7 @@ with_unset! {
         pub domain: String = "consul.".to_owned(),
         /// A second domain, in the same form.
         pub alt_domain: Option<String>,
-        /// Name servers for all other names.
+        /// Upstream DNS servers for names outside `domain` and `alt_domain`.
         pub recursors: Vec<SocketAddr>,
         /// Whether any server may answer, and not only the leader.
         pub allow_stale: bool,

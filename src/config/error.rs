@@ -119,7 +119,7 @@ pub enum ConfigError {
     Conflict {
         /// What is wrong.
         text: String,
-        /// The settings with their places.
+        /// Where the conflicting settings were set, or how to resolve the conflict.
         from: String,
     },
     /// No IP address could be selected for the agent. The message starts with Consul's wording.
@@ -170,7 +170,7 @@ pub enum ConfigError {
         /// The given value.
         found: String,
     },
-    /// The layers could not be merged.
+    /// Defaults, files and flags could not be merged, which is a bug.
     #[error("{key} cannot be read; this is a bug in quorate, please report it")]
     Merge {
         /// The setting.

@@ -78,24 +78,24 @@ fn format_of(path: &Path) -> Option<Format> {
 }
 
 /// Reads a file and adds its settings.
-pub(super) fn take(file: &Found, layers: &mut Layers<'_>) -> Result<(), ConfigError> {
+pub(super) fn add(file: &Found, layers: &mut Layers<'_>) -> Result<(), ConfigError> {
     let place = Place::start_of(shown(&file.path));
     let text = read(&file.path)?;
-    take_text(&text, file.format, &place, layers)
+    add_text(&text, file.format, &place, layers)
 }
 
 /// Adds the settings in a document.
-pub(super) fn take_text(
+pub(super) fn add_text(
     text: &str,
     format: Format,
     place: &Place,
     layers: &mut Layers<'_>,
 ) -> Result<(), ConfigError> {
     let entries = format.parse(text).map_err(|error| ConfigError::Syntax {
-        place: place.at(error.spot).to_string(),
+        place: place.at(error.pos).to_string(),
         why: error.why,
     })?;
-    layers.take_entries(entries, place);
+    layers.add_entries(entries, place);
     Ok(())
 }
 

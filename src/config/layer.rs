@@ -1,5 +1,5 @@
-//! Converts the settings to figment layers, with one layer for each value, so that figment
-//! remembers not only the file but also the line.
+//! Prepares settings for merging by the `figment` crate. `figment` records one origin per layer, so
+//! each value gets its own layer. That lets errors name the value's line as well as its file.
 //!
 //! This module checks names and types against the table of settings. [`settings::read`] checks
 //! the values, after all layers are merged.
@@ -18,7 +18,7 @@ use super::syntax::{Entry, Tree};
 
 /// Maximum number of values from all files and flags together: far more than there are settings,
 /// and few enough to merge them one by one quickly.
-const GIVEN_MAX: usize = 4096;
+const VALUES_MAX: usize = 4096;
 
 /// Keys that define a single service or check, each with the list setting that it is added to.
 const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks")];
@@ -27,13 +27,13 @@ const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks"
 const ACL_DATACENTER: &str = "acl_datacenter";
 
 /// A figment layer that holds a single value of a setting: a scalar, list element or map entry.
-pub(super) struct Given {
+pub(super) struct Layer {
     setting: &'static Setting,
     value: Value,
     place: Place,
 }
 
-impl figment::Provider for Given {
+impl figment::Provider for Layer {
     fn metadata(&self) -> Metadata {
         Metadata::from(self.setting.key, self.place.to_string())
     }
@@ -45,9 +45,9 @@ impl figment::Provider for Given {
     }
 }
 
-/// Converts values to layers, in their order.
+/// Collects one figment layer per value. Later layers override earlier ones.
 pub(super) struct Layers<'r> {
-    given: Vec<Given>,
+    given: Vec<Layer>,
     report: &'r mut Report,
 }
 
@@ -60,18 +60,18 @@ impl<'r> Layers<'r> {
     }
 
     /// Returns the layers in merge order, and the report with the errors and warnings so far.
-    pub(super) fn finish(self) -> (Vec<Given>, &'r mut Report) {
+    pub(super) fn finish(self) -> (Vec<Layer>, &'r mut Report) {
         (self.given, self.report)
     }
 
-    /// Collects errors and warnings.
+    /// The errors and warnings so far.
     pub(super) const fn report(&mut self) -> &mut Report {
         self.report
     }
 
     /// Adds all entries of a configuration document. Entries with deprecated names are added first,
     /// so that the current name wins if a setting appears under both.
-    pub(super) fn take_entries(&mut self, entries: Vec<Entry>, place: &Place) {
+    pub(super) fn add_entries(&mut self, entries: Vec<Entry>, place: &Place) {
         let mut current = Vec::new();
         let mut acls_on = None;
         for entry in entries {
@@ -84,20 +84,20 @@ impl<'r> Layers<'r> {
                 "The '{name}' field is deprecated. Use the '{}' field instead.",
                 setting.key
             ));
-            let place = place.at(entry.spot);
-            self.take_value(setting, entry.value, &place);
+            let place = place.at(entry.pos);
+            self.add_value(setting, entry.value, &place);
             if name == ACL_DATACENTER {
                 acls_on = Some(place);
             }
         }
-        self.take_block("", current, place);
+        self.add_block("", current, place);
         if let Some((place, setting)) = acls_on.zip(settings::by_key("acl.enabled")) {
-            self.take_value(setting, Tree::Bool(true), &place);
+            self.add_value(setting, Tree::Bool(true), &place);
         }
     }
 
     /// Adds a value of a setting.
-    pub(super) fn take_value(&mut self, setting: &'static Setting, tree: Tree, place: &Place) {
+    pub(super) fn add_value(&mut self, setting: &'static Setting, tree: Tree, place: &Place) {
         let is_zero = match &tree {
             Tree::Text(text) => super::parse_duration(text).is_ok_and(|time| time.is_zero()),
             other => matches!(other, Tree::Integer(0) | Tree::Float(0.0)),
@@ -129,14 +129,14 @@ impl<'r> Layers<'r> {
     }
 
     fn keep(&mut self, setting: &'static Setting, value: Value, place: Place) {
-        if self.given.len() == GIVEN_MAX {
+        if self.given.len() == VALUES_MAX {
             self.report.error(ConfigError::Many {
                 place: place.to_string(),
-                max: GIVEN_MAX,
+                max: VALUES_MAX,
             });
         }
-        if self.given.len() <= GIVEN_MAX {
-            self.given.push(Given {
+        if self.given.len() <= VALUES_MAX {
+            self.given.push(Layer {
                 setting,
                 value,
                 place,
@@ -145,7 +145,7 @@ impl<'r> Layers<'r> {
     }
 
     /// Adds a block. As in Consul, names are not case-sensitive.
-    fn take_block(&mut self, prefix: &str, entries: Vec<Entry>, place: &Place) {
+    fn add_block(&mut self, prefix: &str, entries: Vec<Entry>, place: &Place) {
         for entry in entries {
             let name = entry.key.to_lowercase();
             let key = match prefix {
@@ -156,11 +156,11 @@ impl<'r> Layers<'r> {
                 }
                 _ => format!("{prefix}.{name}"),
             };
-            let place = place.at(entry.spot);
+            let place = place.at(entry.pos);
             if let Some(setting) = settings::by_key(&key) {
-                self.take_value(setting, entry.value, &place);
+                self.add_value(setting, entry.value, &place);
             } else if settings::is_block(&key) {
-                self.take_inner(&key, entry.value, &place);
+                self.add_nested(&key, entry.value, &place);
             } else {
                 self.report.error(unknown(key, &place));
             }
@@ -168,13 +168,13 @@ impl<'r> Layers<'r> {
     }
 
     /// Adds a block, or a list of blocks, which are merged.
-    fn take_inner(&mut self, key: &str, tree: Tree, place: &Place) {
+    fn add_nested(&mut self, key: &str, tree: Tree, place: &Place) {
         match tree {
             Tree::Null => {}
-            Tree::Block(entries) => self.take_block(key, entries, place),
+            Tree::Block(entries) => self.add_block(key, entries, place),
             Tree::List(items) => {
-                for (spot, item) in items {
-                    self.take_inner(key, item, &place.at(spot));
+                for (pos, item) in items {
+                    self.add_nested(key, item, &place.at(pos));
                 }
             }
             other => self.report.error(ConfigError::Shape {

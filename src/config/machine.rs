@@ -18,8 +18,8 @@ pub(super) struct Machine {
     pub(super) host_name: Option<String>,
     /// The addresses of its interfaces, as the system lists them.
     pub(super) interfaces: Vec<Interface>,
-    /// Whether this is a placeholder for an arbitrary machine. If so, an address template such as
-    /// `{{ GetPrivateIP }}` produces an address even if it matches no interface.
+    /// Whether this is the made-up machine that `quorate validate` uses. If so, an address template
+    /// such as `{{ GetPrivateIP }}` produces an address even if it matches no interface.
     pub(super) is_placeholder: bool,
 }
 
@@ -65,15 +65,15 @@ impl Machine {
     ///
     /// # Errors
     /// What is wrong with a template, worded to follow "KEY = VALUE" in a message.
-    pub(super) fn fill(&self, text: &str) -> Result<String, String> {
+    pub(super) fn expand(&self, text: &str) -> Result<String, String> {
         if !text.contains("{{") {
             return Ok(text.to_owned());
         }
-        let filled = template::fill(text, &self.interfaces)?;
+        let expanded = template::expand(text, &self.interfaces)?;
         let any = self.interfaces.first().filter(|_| self.is_placeholder);
         Ok(match any {
-            Some(any) if filled.trim().is_empty() => any.addr.to_string(),
-            _ => filled,
+            Some(any) if expanded.trim().is_empty() => any.addr.to_string(),
+            _ => expanded,
         })
     }
 
@@ -251,12 +251,12 @@ ens5	00000000	0102000A	0003	0	0	100	00000000	0	0	0
     fn a_template_that_fits_nothing_names_what_there_is_and_fits_any_machine() {
         let text = "{{ GetInterfaceIP \"tailscale0\" }}";
         let any = Machine::any();
-        assert_eq!(any.fill(text), Ok("10.0.0.1".to_owned()));
+        assert_eq!(any.expand(text), Ok("10.0.0.1".to_owned()));
         let one = Machine {
             is_placeholder: false,
             ..any
         };
-        assert_eq!(one.fill(text), Ok(String::new()));
+        assert_eq!(one.expand(text), Ok(String::new()));
         assert!(
             one.no_match_reason().contains("eth0 10.0.0.1"),
             "{}",

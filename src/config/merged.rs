@@ -4,7 +4,7 @@ use figment::Figment;
 use figment::value::Value;
 
 use super::error::ConfigError;
-use super::layer::Given;
+use super::layer::Layer;
 
 /// The merged values.
 pub(super) struct Merged {
@@ -18,7 +18,7 @@ impl Merged {
     ///
     /// # Errors
     /// If figment rejects a layer, which is a bug.
-    pub(super) fn new(layers: Vec<Given>) -> Result<Self, ConfigError> {
+    pub(super) fn new(layers: Vec<Layer>) -> Result<Self, ConfigError> {
         let figment = layers.into_iter().fold(Figment::new(), Figment::admerge);
         // Do not use figment's message, because it may quote a secret value.
         let root = figment.find_value("").map_err(|error| ConfigError::Merge {
@@ -42,7 +42,7 @@ impl Merged {
         self.find(key).and_then(Value::to_bool) == Some(true)
     }
 
-    /// Where a value was set.
+    /// Where a value was set: by default, by a flag, or at a position in a file.
     pub(super) fn place(&self, value: &Value) -> String {
         let metadata = self.figment.get_metadata(value.tag());
         let source = metadata.and_then(|metadata| metadata.source.as_ref());

@@ -1,8 +1,9 @@
-//! Reads the configuration of an agent: first figment layers, then merged values, then a checked
-//! [`Config`]. The table of settings ([`SETTINGS`]) defines their names.
+//! Loads an agent's configuration. Defaults, files and flags are parsed, merged with the `figment`
+//! crate, and validated into a [`Config`]. The table of settings ([`SETTINGS`]) defines their
+//! names.
 //!
-//! Sources, their order, merging, names, defaults and messages are Consul's. The environment is not
-//! used. For settings without effect there is a warning, or an error if ignoring them would be
+//! Precedence, merge rules, names, defaults and messages follow Consul. The environment is not
+//! used. An unsupported Consul setting causes a warning, or an error if ignoring it would be
 //! unsafe. This module does not write, listen or log: warnings are returned.
 
 mod checked;
@@ -138,9 +139,9 @@ fn load_given(
     let mut report = Report::default();
     let dev = is_dev(given.dev.as_deref(), &mut report);
     let mut layers = Layers::new(&mut report);
-    take_defaults(dev, &mut layers);
+    add_defaults(dev, &mut layers);
     let paths = given.paths.clone();
-    take_sources(given, &mut layers);
+    add_sources(given, &mut layers);
     let (layers, report) = layers.finish();
     let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
     let found = report.errors.len();
@@ -174,30 +175,30 @@ fn is_dev(text: Option<&str>, report: &mut Report) -> bool {
     parsed.unwrap_or_default()
 }
 
-fn take_defaults(dev: bool, layers: &mut Layers<'_>) {
+fn add_defaults(dev: bool, layers: &mut Layers<'_>) {
     for setting in SETTINGS {
         if let Some(default) = setting.default {
-            layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Default);
+            layers.add_value(setting, Tree::Text(default.to_owned()), &Place::Default);
         }
         if let Some(default) = setting.dev.filter(|_| dev) {
-            layers.take_value(setting, Tree::Text(default.to_owned()), &Place::Flag("dev"));
+            layers.add_value(setting, Tree::Text(default.to_owned()), &Place::Flag("dev"));
         }
     }
 }
 
 /// Adds the settings in merge order: flags of list settings, files, all other flags, then `-hcl`.
-fn take_sources(given: CommandLine, layers: &mut Layers<'_>) {
+fn add_sources(given: CommandLine, layers: &mut Layers<'_>) {
     let (lists, others): (Vec<_>, Vec<_>) = given
         .flags
         .into_iter()
         .partition(|(setting, _)| setting.kind == Kind::List);
-    let take_flags = |flags: Vec<(&'static Setting, String)>, layers: &mut Layers<'_>| {
+    let add_flags = |flags: Vec<(&'static Setting, String)>, layers: &mut Layers<'_>| {
         for (setting, text) in flags {
             let place = Place::Flag(setting.flag.unwrap_or_default());
-            layers.take_value(setting, Tree::Text(text), &place);
+            layers.add_value(setting, Tree::Text(text), &place);
         }
     };
-    take_flags(lists, layers);
+    add_flags(lists, layers);
     let format = given.format.as_deref().map(|word| {
         let found = word.to_owned();
         Format::from_name(word).ok_or(ConfigError::Format { found })
@@ -206,16 +207,16 @@ fn take_sources(given: CommandLine, layers: &mut Layers<'_>) {
         Err(error) => layers.report().error(error),
         Ok(format) => {
             for file in files::find(&given.paths, format, layers.report()) {
-                if let Err(error) = files::take(&file, layers) {
+                if let Err(error) = files::add(&file, layers) {
                     layers.report().error(error);
                 }
             }
         }
     }
-    take_flags(others, layers);
+    add_flags(others, layers);
     for (at, text) in given.fragments.iter().enumerate() {
         let place = Place::start_of(format!("-hcl#{}", at + 1));
-        if let Err(error) = files::take_text(text, Format::Hcl, &place, layers) {
+        if let Err(error) = files::add_text(text, Format::Hcl, &place, layers) {
             layers.report().error(error);
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::syntax::Position;
 
-/// Where a value was set.
+/// Where a value was set: by default, by a flag, or at a position in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Place {
     /// The default in the table of settings.
@@ -22,9 +22,9 @@ impl Place {
     }
 
     /// Another position in the same document. Flags and defaults have no positions.
-    pub(super) fn at(&self, spot: Position) -> Self {
+    pub(super) fn at(&self, pos: Position) -> Self {
         match self {
-            Self::Document(name, _) => Self::Document(name.clone(), spot),
+            Self::Document(name, _) => Self::Document(name.clone(), pos),
             Self::Default | Self::Flag(_) => self.clone(),
         }
     }

@@ -8,7 +8,7 @@ use crate::tls::{self, MinVersion};
 /// The blocks in `tls`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsBlocks {
-    /// Used where another block has no value.
+    /// `tls.defaults`: the fallback for values that the other blocks omit.
     pub defaults: TlsBlock,
     /// The settings of the server port.
     pub internal_rpc: TlsBlock,
@@ -51,8 +51,8 @@ pub struct TlsBlock {
 
 impl TlsBlocks {
     /// The TLS settings of the server port: `tls.internal_rpc`, falling back to `tls.defaults`.
-    /// `verify_server_hostname` implies `verify_outgoing`. A client agent has no server port, so it
-    /// ignores `verify_incoming`.
+    /// `verify_server_hostname` implies `verify_outgoing`. A client agent has no server port, so
+    /// `verify_incoming` is turned off for a client without a certificate.
     pub(super) fn of_rpc(
         &self,
         extras: &TlsExtras,

@@ -20,9 +20,8 @@
 //! | `term` | raft term |
 //! | `index` | raft log index |
 //! | `reason` | a stable reason code, such as `waiting-for-servers` |
-//! | `detail` | the reason in one line, with names |
-//! | `wait_ms`, `elapsed_ms` | an upcoming delay; elapsed time |
-//! | `error` | an error, formatted with `Display` |
+//! | `detail` | a one-line explanation of `reason` | | `wait_ms`, `elapsed_ms` | an upcoming delay;
+//! elapsed time | | `error` | an error, formatted with `Display` |
 //!
 //! Messages that reuse Consul's wording also use Consul's field names.
 
@@ -139,9 +138,9 @@ mod tests {
 
     /// What was logged.
     #[derive(Clone, Default)]
-    struct Page(Arc<Mutex<Vec<u8>>>);
+    struct Captured(Arc<Mutex<Vec<u8>>>);
 
-    impl Write for Page {
+    impl Write for Captured {
         fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
             self.0.lock().unwrap().extend_from_slice(buf);
             Ok(buf.len())
@@ -152,7 +151,7 @@ mod tests {
         }
     }
 
-    impl Page {
+    impl Captured {
         /// The lines, without their times.
         fn lines(&self, time_chars: usize) -> Vec<String> {
             let text = String::from_utf8(self.0.lock().unwrap().clone()).unwrap();
@@ -162,18 +161,18 @@ mod tests {
         }
     }
 
-    fn logged(level: Level, format: Format, what: impl FnOnce()) -> Page {
-        let page = Page::default();
-        let writer = page.clone();
+    fn logged(level: Level, format: Format, what: impl FnOnce()) -> Captured {
+        let log = Captured::default();
+        let writer = log.clone();
         tracing::subscriber::with_default(subscriber(level, format, move || writer.clone()), what);
-        page
+        log
     }
 
     const TEXT_TIME: usize = "2025-01-02T03:04:05.678Z ".len();
 
     #[test]
     fn a_line_reads_as_consuls() {
-        let page = logged(Level::Info, Format::Text, || {
+        let log = logged(Level::Info, Format::Text, || {
             tracing::info!(target: "agent.server", "cluster leadership acquired");
             tracing::warn!(
                 target: "agent.server.raft",
@@ -190,12 +189,12 @@ mod tests {
             "[WARN]  agent.server.raft: failed to contact: count=3 node=\"a b\" leader= \
              is_voter=true error=\"no \\\"route\\\"\\nto host\"",
         ];
-        assert_eq!(page.lines(TEXT_TIME), expected);
+        assert_eq!(log.lines(TEXT_TIME), expected);
     }
 
     #[test]
     fn our_modules_are_named_as_parts_of_the_agent() {
-        let page = logged(Level::Trace, Format::Text, || {
+        let log = logged(Level::Trace, Format::Text, || {
             tracing::error!("here");
             tracing::debug!(target: "quorate::agent::clock", "b");
             tracing::trace!(target: "quorate::raft::store", "c");
@@ -209,7 +208,7 @@ mod tests {
             "[INFO]  agent.providers: d",
             "[WARN]  hyper.client.pool: e",
         ];
-        assert_eq!(page.lines(TEXT_TIME), expected);
+        assert_eq!(log.lines(TEXT_TIME), expected);
     }
 
     #[test]
@@ -244,8 +243,8 @@ mod tests {
 
     #[test]
     fn a_dial_turns_the_log_up_and_down() {
-        let page = Page::default();
-        let writer = page.clone();
+        let log = Captured::default();
+        let writer = log.clone();
         let (subscriber, dial) = reloadable(Level::Warn, Format::Text, move || writer.clone());
         tracing::subscriber::with_default(subscriber, || {
             for (level, text) in [(Level::Info, "a"), (Level::Error, "b"), (Level::Info, "c")] {
@@ -254,12 +253,12 @@ mod tests {
             }
         });
         let expected = ["[INFO]  agent: said: text=a", "[INFO]  agent: said: text=c"];
-        assert_eq!(page.lines(TEXT_TIME), expected);
+        assert_eq!(log.lines(TEXT_TIME), expected);
     }
 
     #[test]
     fn a_line_has_the_fields_of_the_spans_around_it() {
-        let page = logged(Level::Info, Format::Text, || {
+        let log = logged(Level::Info, Format::Text, || {
             let _in_attempt = tracing::info_span!("attempt", attempt = 2).entered();
             let lookup =
                 tracing::info_span!("lookup", provider = "aws", count = tracing::field::Empty);
@@ -269,16 +268,16 @@ mod tests {
             });
         });
         let expected = ["[INFO]  agent: resolved: attempt=2 provider=aws count=5 source=0"];
-        assert_eq!(page.lines(TEXT_TIME), expected);
+        assert_eq!(log.lines(TEXT_TIME), expected);
     }
 
     #[test]
     fn a_json_line_has_consuls_keys_and_typed_fields() {
-        let page = logged(Level::Info, Format::Json, || {
+        let log = logged(Level::Info, Format::Json, || {
             let _in_span = tracing::info_span!("attempt", attempt = 2).entered();
             tracing::warn!(target: "agent.server", count = 3, node = "a \"b\"", on = true, "x y");
         });
-        let line = page.lines(0).remove(0);
+        let line = log.lines(0).remove(0);
         let value: serde_json::Value = serde_json::from_str(&line).unwrap();
         let expected = serde_json::json!({
             "@level": "warn",

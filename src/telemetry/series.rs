@@ -72,7 +72,7 @@ pub(crate) struct Summary {
 pub(crate) struct Values {
     pub(crate) total_count: usize,
     pub(crate) total_sum: f64,
-    /// The number of the current interval.
+    /// The index of the current ten-second interval, counting from 0.
     interval: u64,
     current: Summary,
     previous: Summary,

@@ -1,8 +1,9 @@
-//! Converts a command line in Go's style to one for clap.
+//! Rewrites Go-style arguments such as `-node a` to the form that clap expects, `--node=a`.
 //!
 //! Consul uses Go's package `flag`, whose rules are: One dash and two mean the same. `-name value`
-//! and `-name=value` are allowed, but for a switch only `-name` and `-name=false`. The first word
-//! that is not a flag, or `--`, ends the flags. Pure: depends only on the command and the words.
+//! and `-name=value` are allowed, but a boolean flag accepts only `-name` and `-name=false`. The
+//! first word that is not a flag, or `--`, ends the flags. Pure: depends only on the command and
+//! the words.
 
 use std::any::TypeId;
 use std::error::Error as _;
@@ -25,10 +26,10 @@ pub(super) enum FlagError {
         /// The flag that may have been meant.
         nearest: Option<String>,
     },
-    /// A flag at the end that needs a value.
+    /// The last argument is a flag that needs a value.
     #[error("flag needs an argument: -{name}")]
     NoValue { name: String },
-    /// A switch with a value other than true or false.
+    /// A boolean flag with a value other than true or false.
     #[error("invalid boolean value {value:?} for -{name}; use true or false")]
     Switch { name: String, value: String },
     /// Three dashes, or no name before the `=`.
@@ -71,19 +72,19 @@ pub(super) fn from_go_style(
         command,
         globals: Vec::new(),
     };
-    let mut taken: Vec<OsString> = words.next().into_iter().collect();
-    let mut wrong = Vec::new();
+    let mut converted: Vec<OsString> = words.next().into_iter().collect();
+    let mut errors = Vec::new();
     let mut follows_unknown = false;
     while let Some(word) = words.next() {
         if word == "--" {
-            taken.push(word);
+            converted.push(word);
             break;
         }
         let may_be_value = std::mem::take(&mut follows_unknown);
         let flag = match split(&word) {
             Ok(flag) => flag,
             Err(error) => {
-                wrong.push(error);
+                errors.push(error);
                 continue;
             }
         };
@@ -91,11 +92,11 @@ pub(super) fn from_go_style(
             if may_be_value && name.starts_with(|c: char| c.is_ascii_digit()) {
                 continue;
             }
-            match scope.take_flag(name, value, &mut words) {
-                Ok(word) => taken.extend(word),
+            match scope.convert_flag(name, value, &mut words) {
+                Ok(word) => converted.extend(word),
                 Err(error) => {
                     follows_unknown = value.is_none() && matches!(error, FlagError::Unknown { .. });
-                    wrong.push(error);
+                    errors.push(error);
                 }
             }
             continue;
@@ -105,19 +106,19 @@ pub(super) fn from_go_style(
         }
         if let Some(inner) = scope.command.find_subcommand(&word) {
             scope.enter(inner);
-            taken.push(word);
+            converted.push(word);
             continue;
         }
         // The first positional argument ends the flags, so insert `--`. Skip that where a
         // subcommand is expected, so that clap reports the word as an unknown subcommand.
         if !scope.command.has_subcommands() {
-            taken.push(OsString::from("--"));
+            converted.push(OsString::from("--"));
         }
-        taken.push(word);
+        converted.push(word);
         break;
     }
-    taken.extend(words);
-    (taken, wrong)
+    converted.extend(words);
+    (converted, errors)
 }
 
 /// A flag: its name, and its value if one follows after `=`.
@@ -166,7 +167,7 @@ impl<'c> Scope<'c> {
     }
 
     /// Converts a flag, and the next word if that is its value.
-    fn take_flag(
+    fn convert_flag(
         &self,
         name: &str,
         value: Option<&str>,
@@ -192,10 +193,10 @@ impl<'c> Scope<'c> {
             };
             return Ok(is_on.then(|| OsString::from(dashed)));
         }
-        let mut taken = OsString::from(dashed);
+        let mut converted = OsString::from(dashed);
         let value = match value {
             Some(value) => OsString::from(value),
-            None if takes_none(arg) => return Ok(Some(taken)),
+            None if has_optional_value(arg) => return Ok(Some(converted)),
             None => words
                 .next()
                 .ok_or_else(|| FlagError::NoValue { name: name.clone() })?,
@@ -210,9 +211,9 @@ impl<'c> Scope<'c> {
             let value = value.to_string_lossy().into_owned();
             return Err(FlagError::Value { name, value, why });
         }
-        taken.push("=");
-        taken.push(value);
-        Ok(Some(taken))
+        converted.push("=");
+        converted.push(value);
+        Ok(Some(converted))
     }
 
     /// Converts `-h`, `-help`, `-v` and `-version` to clap's built-in flags. Any other name is an
@@ -275,7 +276,7 @@ fn is_switch(arg: &Arg) -> bool {
 }
 
 /// Whether the value is optional.
-fn takes_none(arg: &Arg) -> bool {
+fn has_optional_value(arg: &Arg) -> bool {
     arg.get_num_args()
         .is_some_and(|range| range.min_values() == 0)
 }

@@ -29,9 +29,9 @@ fn program() -> Command {
 fn turned(line: &str) -> Result<String, String> {
     let words = format!("quorate {line}");
     let words = words.split_whitespace().map(OsString::from);
-    let (taken, mistakes) = from_go_style(&program(), words);
-    if !mistakes.is_empty() {
-        let lines: Vec<String> = mistakes.iter().map(ToString::to_string).collect();
+    let (taken, errors) = from_go_style(&program(), words);
+    if !errors.is_empty() {
+        let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
         return Err(lines.join("\n"));
     }
     let taken: Vec<_> = taken.iter().skip(1).map(|w| w.to_string_lossy()).collect();

@@ -51,7 +51,7 @@ fn answers<'a>(all: &'a [Finished<'_>]) -> impl Iterator<Item = (&'a Finished<'a
     })
 }
 
-/// The contacts of all answers, without duplicates.
+/// One JSON object for each distinct address that the lookups found.
 fn contacts(all: &[Finished<'_>]) -> Vec<Value> {
     let mut printed = BTreeSet::new();
     let mut found = Vec::new();
@@ -67,7 +67,7 @@ fn contacts(all: &[Finished<'_>]) -> Vec<Value> {
     found
 }
 
-/// The instance of each address.
+/// Maps each discovered host and port to the cloud instance that it belongs to.
 type Origins<'a> = BTreeMap<(&'a Host, Option<u16>), &'a Instance>;
 
 fn origins(answer: &Answer) -> Origins<'_> {
@@ -138,7 +138,7 @@ fn errors(all: &[Finished<'_>]) -> Vec<Value> {
     all.iter().filter_map(of).collect()
 }
 
-/// Every instance that was found, and what happened to it.
+/// Every instance that a provider listed, and whether it was kept or dropped.
 fn instances(all: &[Finished<'_>]) -> Vec<Value> {
     let of = |(finished, answer)| {
         let (finished, answer): (&Finished<'_>, &Answer) = (finished, answer);

@@ -9,7 +9,7 @@ use quorate_providers::{
     Answer, Io, Limits, Notes, Query, QueryError, ResolveError, resolve_within,
 };
 
-use super::{Count, World, chain, explain, refusal};
+use super::{Count, World, chain, explain, query_error};
 
 /// The result for one `provider=...` string.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(super) enum Outcome {
     Refused(QueryError),
     /// The lookup failed.
     Failed(ResolveError),
-    /// An answer, complete or not.
+    /// The lookup succeeded, although some parts (such as a region) may be missing.
     Answered(Answer),
 }
 
@@ -129,7 +129,7 @@ impl<'a> Lookups<'a> {
 /// The errors of a result, each with its causes on separate lines.
 pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
     match &finished.outcome {
-        Outcome::Refused(error) => vec![refusal(finished.text, error)],
+        Outcome::Refused(error) => vec![query_error(finished.text, error)],
         Outcome::Failed(error) => vec![chain("Error resolving", error)],
         Outcome::Answered(answer) => {
             let of =

@@ -24,7 +24,7 @@ use crate::config::parse_duration;
 /// Why a timeout of zero is refused.
 const ZERO_TIMEOUT: &str = "must be greater than zero; use a number and a unit, such as 10s";
 
-/// The text after the options.
+/// The text that `-help` prints below the options.
 const AFTER_HELP: &str = "\
 Exit codes: 0 complete result, even if empty; 1 error; 2 fewer than -at-least; 3 partial result
 
@@ -51,7 +51,7 @@ pub(super) struct Discover {
     offline: Offline,
 
     #[command(flatten)]
-    shape: Shape,
+    output: Output,
 
     /// Time limit for each string, such as 10s
     #[arg(long, value_name = "DURATION", default_value = "30s")]
@@ -70,7 +70,7 @@ pub(super) struct Discover {
     help_provider: Option<String>,
 }
 
-/// Options that need no call.
+/// Options that inspect a `provider=...` string without contacting the provider.
 #[derive(Debug, clap::Args)]
 struct Offline {
     /// Print the keys and values of a string as a JSON object, without a lookup
@@ -86,9 +86,9 @@ struct Offline {
     check: bool,
 }
 
-/// The form of the output.
+/// Options that control what is printed.
 #[derive(Debug, clap::Args)]
-struct Shape {
+struct Output {
     /// Print one JSON object with everything that is known about each address
     #[arg(long)]
     json: bool,
@@ -102,7 +102,7 @@ struct Shape {
     quiet: bool,
 }
 
-/// The counts that decide the exit code.
+/// Totals over all lookups, which determine the exit code.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct Count {
     /// How many distinct addresses were found.
@@ -152,9 +152,9 @@ impl Discover {
         }
         let limits = self.limits()?;
         if let Some(("addrs", words)) = self.words.split_first().map(|(w, ws)| (w.as_str(), ws)) {
-            self.refuse_beside_addrs()?;
+            self.check_addrs_options()?;
             let text = words.join(" ");
-            return addrs::run(&text, self.shape.quiet, &limits, self.at_least, world).await;
+            return addrs::run(&text, self.output.quiet, &limits, self.at_least, world).await;
         }
         self.refuse_late_options()?;
         let texts = strings::of_words(&self.words);
@@ -165,10 +165,10 @@ impl Discover {
             return Ok(offline::check(&texts, world));
         }
         let lookups = Lookups::new(&texts, Io::real(), limits);
-        let count = if self.shape.json {
-            json::print(lookups, self.shape.explain, world).await
+        let count = if self.output.json {
+            json::print(lookups, self.output.explain, world).await
         } else {
-            lookups.print(self.shape.explain, world).await
+            lookups.print(self.output.explain, world).await
         };
         if count.answered > 0 && count.found < self.at_least {
             let (found, wanted) = (count.found, self.at_least);
@@ -203,17 +203,17 @@ impl Discover {
         }
     }
 
-    /// Refuses options that `discover addrs` does not support. go-discover lacks them too, so
-    /// nobody expects them to work.
-    fn refuse_beside_addrs(&self) -> Result<(), Failure> {
-        let beside = [
+    /// Refuses options that `discover addrs` does not support. That command mirrors go-discover,
+    /// which has none of them.
+    fn check_addrs_options(&self) -> Result<(), Failure> {
+        let unsupported = [
             (self.offline.parse, "-parse"),
             (self.offline.show_secrets, "-show-secrets"),
             (self.offline.check, "-check"),
-            (self.shape.json, "-json"),
-            (self.shape.explain, "-explain"),
+            (self.output.json, "-json"),
+            (self.output.explain, "-explain"),
         ];
-        match beside.iter().find(|(is_set, _)| *is_set) {
+        match unsupported.iter().find(|(is_set, _)| *is_set) {
             Some((_, flag)) => {
                 let text = format!("{flag} cannot be used with `addrs`; remove one of them");
                 Err(Failure::misuse(text))
@@ -225,7 +225,7 @@ impl Discover {
 
 /// The error for an invalid `provider=...` string, followed by the string with the position of the
 /// error marked.
-fn refusal(text: &str, error: &QueryError) -> String {
+fn query_error(text: &str, error: &QueryError) -> String {
     let words = chain("Error in the string", error);
     let Some(picture) = quorate_providers::picture(text, error) else {
         return words;

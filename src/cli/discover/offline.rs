@@ -3,7 +3,7 @@
 use quorate_providers::{Query, QueryError, read_pairs, redact_value};
 use serde_json::{Map, Value};
 
-use super::{DONE, FAILED, World, refusal};
+use super::{DONE, FAILED, World, query_error};
 
 /// Prints the `key=value` pairs of each `provider=...` string as a JSON object, or where its syntax
 /// is wrong.
@@ -18,7 +18,7 @@ pub(super) fn parse(texts: &[String], show_secrets: bool, world: &mut World) -> 
             Err(error) => {
                 world
                     .out
-                    .problem(refusal(text, &QueryError::Grammar(error)));
+                    .problem(query_error(text, &QueryError::Grammar(error)));
                 code = FAILED;
             }
         }
@@ -47,7 +47,7 @@ pub(super) fn check(texts: &[String], world: &mut World) -> u8 {
         match Query::parse(text) {
             Ok(query) => world.out.line(format!("valid: {query}")),
             Err(error) => {
-                world.out.problem(refusal(text, &error));
+                world.out.problem(query_error(text, &error));
                 code = FAILED;
             }
         }

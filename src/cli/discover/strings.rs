@@ -2,8 +2,8 @@
 //!
 //! This module does no I/O. If a string was not quoted, the shell has split it into words, which
 //! are joined again. If there are several providers, each word with a `provider=` begins a new
-//! string, and the following words belong to it. If a word is one pair whose quotes the shell has
-//! removed, its value keeps its spaces and equals signs.
+//! string, and the following words belong to it. Quotes that the shell removed from a value, as in
+//! `tag_value="a b"`, are restored.
 
 use quorate_providers::read_pairs;
 

@@ -35,7 +35,7 @@ impl Kv {
 
 const PATH: &str = "/v1/kv/";
 
-/// The only key of a `get` or `delete`; empty if none is given.
+/// The KEY argument of `kv get`, `kv delete` or `kv export`; empty if none is given.
 fn one_key(args: &[String]) -> Result<&str, Failure> {
     match args {
         [] => Ok(""),

@@ -54,7 +54,7 @@ struct Semaphore {
 /// The state of a lock or semaphore.
 #[derive(Debug, Default)]
 struct LockState {
-    /// The index for a read that waits for the next change.
+    /// The index to pass to the next blocking query.
     index: u64,
     /// The modify index of `.lock`; 0 if it does not exist.
     version: u64,
@@ -176,7 +176,8 @@ impl Contender {
                 .await?;
         }
         self.on_session("/v1/session/destroy/").await?;
-        // Deleting the key is only cleanup and may fail: holders without a session are ignored.
+        // Delete the key if it is unused. A failure is harmless, because other contenders ignore
+        // listed holders whose session has ended.
         if let Ok(state) = self.read(0).await
             && state.holders.is_empty()
             && state.version > 0

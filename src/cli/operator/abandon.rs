@@ -23,8 +23,8 @@ impl Abandon {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/bootstrap/abandon";
-        let asked = client.put(path, "", &[], Bytes::new()).await;
-        let abandoned: AbandonedJson = asked
+        let response = client.put(path, "", &[], Bytes::new()).await;
+        let abandoned: AbandonedJson = response
             .and_then(|got| got.json())
             .map_err(Failure::context("Error abandoning the bootstrap"))?;
         let AbandonedJson {

@@ -94,8 +94,8 @@ impl SetConfig {
         let index = config.modify_index.to_string();
         params.push(("cas", &index));
         let body = serde_json::to_vec(&config).map_err(|error| fail(error.to_string()))?;
-        let asked = client.put(CONFIGURATION, "", &params, body.into()).await;
-        let written: bool = asked
+        let response = client.put(CONFIGURATION, "", &params, body.into()).await;
+        let written: bool = response
             .and_then(|got| got.json())
             .map_err(|error| fail(error.to_string()))?;
         if !written {
@@ -155,8 +155,8 @@ impl State {
         let fail = |why: String| Failure::new(format!("Error querying Autopilot state: {why}"));
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/autopilot/state";
-        let asked = client.get(path, "", &self.server.params()).await;
-        let state: AutopilotStateJson = asked
+        let response = client.get(path, "", &self.server.params()).await;
+        let state: AutopilotStateJson = response
             .and_then(|got| got.json())
             .map_err(|error| fail(error.to_string()))?;
         if self.format.is_json() {

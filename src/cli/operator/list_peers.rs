@@ -24,9 +24,9 @@ impl ListPeers {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/raft/configuration";
-        let asked = client.get(path, "", &self.read.params()).await;
+        let response = client.get(path, "", &self.read.params()).await;
         let configuration: RaftConfigurationJson =
-            asked.and_then(|got| got.json()).map_err(|error| {
+            response.and_then(|got| got.json()).map_err(|error| {
                 let why = format!("Failed to retrieve raft configuration: {error}");
                 Failure::new(format!("Error getting peers: {why}"))
             })?;
@@ -65,7 +65,7 @@ fn rows(servers: &[RaftServerJson]) -> Vec<Vec<String>> {
             server.voter.to_string(),
             protocol.to_owned(),
             last_index(server).map_or_else(dash, |index| index.to_string()),
-            trail(server, leader).unwrap_or_else(dash),
+            lag(server, leader).unwrap_or_else(dash),
         ]
     }));
     rows
@@ -78,11 +78,11 @@ fn last_index(server: &RaftServerJson) -> Option<u64> {
 }
 
 /// How many log entries `server` is behind the leader, if the last index of both is known.
-fn trail(server: &RaftServerJson, leader: Option<&RaftServerJson>) -> Option<String> {
+fn lag(server: &RaftServerJson, leader: Option<&RaftServerJson>) -> Option<String> {
     let leader = leader.filter(|_| !server.leader)?;
-    let lacks = last_index(leader)?.saturating_sub(last_index(server)?);
-    let plural = if lacks == 1 { "" } else { "s" };
-    Some(format!("{lacks} commit{plural}"))
+    let behind = last_index(leader)?.saturating_sub(last_index(server)?);
+    let plural = if behind == 1 { "" } else { "s" };
+    Some(format!("{behind} commit{plural}"))
 }
 
 fn dash() -> String {

@@ -52,8 +52,8 @@ impl RemovePeer {
         let client = self.agent.client(&world.env)?;
         let mut params = self.server.params();
         params.push((named, &value));
-        let asked = client.delete("/v1/operator/raft/peer", "", &params).await;
-        asked.map_err(|error| fail(error.to_string()))?;
+        let response = client.delete("/v1/operator/raft/peer", "", &params).await;
+        response.map_err(|error| fail(error.to_string()))?;
         world.out.line(removed);
         Ok(())
     }
@@ -80,9 +80,9 @@ impl TransferLeader {
         let mut params = self.server.params();
         params.extend(self.id.as_deref().map(|id| ("id", id)));
         let path = "/v1/operator/raft/transfer-leader";
-        let asked = client.post(path, "", &params, Bytes::new()).await;
+        let response = client.post(path, "", &params, Bytes::new()).await;
         // The misspelling "transfering" is Consul's. Keep it, because scripts search for it.
-        asked.map_err(Failure::context("Error transfering leadership"))?;
+        response.map_err(Failure::context("Error transfering leadership"))?;
         world.out.line("Success");
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! `operator raft recover`: recovers a cluster that has lost its quorum for good.
 //!
-//! It works on the data directory of a stopped server. It prints what is there, what will be lost
-//! and what will be done, and changes something only with `--apply`.
+//! It works on the data directory of a stopped server. It prints the stored state, what will be
+//! lost and what will be done, and changes something only with `--apply`.
 
 use std::path::PathBuf;
 
@@ -52,7 +52,7 @@ impl Recover {
             return Ok(());
         }
         let done = recover::apply(&dir)
-            .map_err(|broken_off| Failure::new(format!("Error recovering: {broken_off}")))?;
+            .map_err(|error| Failure::new(format!("Error recovering: {error}")))?;
         world.out.line("");
         world.out.line(format!(
             "Recovered: cluster {} is now {}",
@@ -140,8 +140,7 @@ fn losses(plan: &Plan) -> Vec<String> {
         0 => "What will be kept: every entry on this server".to_owned(),
         beyond => format!(
             "What will be kept: every entry on this server, including the {beyond} that may or may \
-             not have \
-             been acknowledged"
+             not have been acknowledged"
         ),
     };
     lines.push(kept);
@@ -170,8 +169,7 @@ fn advice() -> Vec<String> {
         "Before: make sure that the other voters are permanently gone. If a majority of them is \
          still running, it continues as the old cluster.",
         "If more than one server is left, run --plan on each. Choose the one whose last entry has \
-         the \
-         highest term, and among those the highest index. Run --apply only on that server.",
+         the highest term, and among those the highest index. Run --apply only on that server.",
         "After: start every other server with an empty data directory and let it join. A server \
          that still has its old data keeps it, but is rejected. On each client, delete \
          cluster.record from the data directory and restart the agent.",

@@ -56,7 +56,7 @@ impl Restore {
     }
 }
 
-/// The one argument of a subcommand.
+/// The FILE argument. Fails unless exactly one was given.
 fn only(files: &[PathBuf]) -> Result<&Path, Failure> {
     match files {
         [] => Err(Failure::new("Missing FILE argument")),

@@ -59,7 +59,8 @@ impl Save {
         Ok(())
     }
 
-    /// Returns the index of the snapshot.
+    /// Downloads a snapshot to `unverified`, verifies it, and renames it to `path`. Returns the
+    /// snapshot's raft index.
     async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
         // Refuse a device such as /dev/stdout: renaming the download to `path` would replace it.
         if fs::metadata(path).is_ok_and(|found| !found.is_file()) {

@@ -122,7 +122,7 @@ async fn check_says_how_a_string_is_understood_or_where_it_is_wrong() {
         let ran = run_alone(&["discover", "-check", text]).await;
         assert_eq!(ran, failed(&format!("Error in the string: {wanted}")));
     }
-    // Every mistake is printed, and also which strings are valid.
+    // Both the errors and the valid strings are printed.
     let ran = run_alone(&["discover", "-check", "provider=x", valid, "provider=y"]).await;
     assert_eq!((ran.code, ran.stdout), (1, format!("valid: {valid}\n")));
     assert_eq!(ran.stderr.matches("unknown provider").count(), 2);

@@ -10,7 +10,8 @@ use super::run_alone;
 use crate::cli::absent::ABSENT;
 use crate::cli::connect::AgentOptions;
 
-/// The files that test the commands. The first row with the beginning of a command's name counts.
+/// The files that test the commands. A command belongs to the first row that lists a prefix of its
+/// name.
 const TESTS: &[(&str, &[&str])] = &[
     ("src/cli/tests/autopilot.rs", &["operator autopilot"]),
     (

@@ -1,4 +1,4 @@
-//! `info -why`: what a person reads, and what a script goes by; `reload`.
+//! The output and exit code of `info -why`, and `reload`.
 
 use super::{Ran, done, failed, run, run_in};
 use crate::cli::tests::Captured;

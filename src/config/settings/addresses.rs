@@ -88,7 +88,7 @@ settings! {
 
 fn bind_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
     let machine = it.machine;
-    it.parse_required(|given| match machine.fill(given)?.trim() {
+    it.parse_required(|given| match machine.expand(given)?.trim() {
         "" if given.contains("{{") => Err(machine.no_match_reason()),
         "" => Err("cannot be empty".to_owned()),
         text if text.starts_with("unix:") => Err("cannot be a unix socket".to_owned()),
@@ -109,7 +109,7 @@ fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
         }
         Ok(addr)
     });
-    // After an invalid address, a second error about choosing one would only mislead.
+    // Skip automatic selection if either address was invalid, to avoid a misleading second error.
     let is_valid = !it.report.is_invalid("bind_addr") && !it.report.is_invalid(it.setting.key);
     given.or_else(|| is_valid.then(|| choose_advertise(it, it.config.bind_addr)))
 }
@@ -198,7 +198,7 @@ fn dns_addrs(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
         .or_else(|| Some(it.config.client_addrs.clone()))
 }
 
-/// A port that any negative number turns off.
+/// Reads a port. A negative number disables the listener and yields `None`.
 fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
     (it.value()?.to_i128()? >= 0).then(|| u16::read(it).unwrap_or_default())
 }
@@ -206,15 +206,15 @@ fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
 /// HTTPS needs a certificate. Without one the port stays closed, with a warning; if HTTP is off
 /// too, that is an error.
 fn https_port(it: &mut Reader<'_>) -> Option<u16> {
-    const LACKS: &str = "needs a certificate; set cert_file and key_file in tls.https";
+    const NO_CERTIFICATE: &str = "needs a certificate; set cert_file and key_file in tls.https";
     let port = optional_port(it).filter(|port| *port > 0)?;
     let tls = it.config.tls.of_https(&it.config.tls_extras);
     match (tls.cert_file, it.config.ports.http) {
         (Some(_), _) => {}
-        (None, None) => it.refuse(it.value()?, LACKS),
+        (None, None) => it.refuse(it.value()?, NO_CERTIFICATE),
         (None, Some(_)) => it
             .report
-            .warn(format!("HTTPS is disabled: ports.https {LACKS}")),
+            .warn(format!("HTTPS is disabled: ports.https {NO_CERTIFICATE}")),
     }
     Some(port)
 }
@@ -237,7 +237,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
     let all = all.map(|(name, key, addrs)| addrs.into_iter().map(move |addr| (name, key, addr)));
     let mut taken: Vec<(&str, &str, SocketAddr)> = Vec::new();
     for (name, key, addr) in all.into_iter().flatten() {
-        let clash = taken.iter().find(|(_, _, other)| is_same(*other, addr));
+        let clash = taken.iter().find(|(_, _, other)| conflicts(*other, addr));
         if let Some((other, other_key, _)) = clash {
             it.report.error(ConfigError::Conflict {
                 text: format!("{name} address {addr} already configured for {other}"),
@@ -253,7 +253,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
 }
 
 /// Whether two listeners would conflict. Port 0 never does.
-fn is_same(a: SocketAddr, b: SocketAddr) -> bool {
+fn conflicts(a: SocketAddr, b: SocketAddr) -> bool {
     let is_wildcard = a.ip().is_unspecified() || b.ip().is_unspecified();
     a.port() != 0 && a.port() == b.port() && (is_wildcard || a.ip() == b.ip())
 }

@@ -36,7 +36,8 @@ settings! {
         flag("bootstrap-safety"), default("majority");
 }
 
-/// Zero means that the setting is off. [`check`] reports numbers that are out of range.
+/// Reads `bootstrap_expect`; `None` if it is zero or `bootstrap` is set. [`check`] reports numbers
+/// that are out of range.
 fn expected_servers(it: &mut Reader<'_>) -> Option<u32> {
     let number = u32::try_from(it.value()?.to_i128()?).ok();
     number.filter(|number| *number > 0 && !it.merged.is_on("bootstrap"))
@@ -116,7 +117,7 @@ fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number
     }
 }
 
-/// A setting with its value and place, for a message about several settings.
+/// Describes a setting for a conflict error, for example `server = false from default`.
 fn origin(it: &Reader<'_>, key: &str) -> String {
     it.merged.find(key).map_or_else(String::new, |value| {
         let place = it.merged.place(value);

@@ -1,5 +1,5 @@
 //! Settings of Consul that have no effect here: addresses, limits, log, metrics, other datacenters.
-//! The text of a verdict completes a sentence: "KEY has no effect: ...", or "KEY = VALUE ..." for
+//! The text in each row completes a sentence: "KEY has no effect: ...", or "KEY = VALUE ..." for
 //! refused settings.
 
 use super::setting::Kind::{Duration, Integer, List, Map, Switch, Text};
@@ -19,7 +19,7 @@ const NO_CACHE: &str =
     "DNS answers are read from a server each time, so they are at least as fresh";
 const OWN_RATES: &str = "requests between agents have fixed limits";
 
-/// These rows are recognized in files and flags, but not stored in the configuration.
+/// These settings are recognized in files and flags, but not stored in the configuration.
 pub(super) const ROWS: &[Setting] = &[
     // Addresses.
     row("translate_wan_addrs", Switch, Idle(NO_WAN)),
@@ -121,7 +121,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("telemetry.circonus_check_tags", Text, Idle(NO_SENDING)),
     row("telemetry.circonus_submission_interval", Duration, Idle(NO_SENDING)),
     row("telemetry.circonus_submission_url", Text, Missing(NO_SENDING)).secret(),
-    // Settings that Consul accepts in files, and overrides.
+    // Internal settings. Consul accepts them in files, but replaces their values with its own.
     row("ae_interval", Duration, Idle(OVERRIDDEN)),
     row("build_date", Text, Idle(OVERRIDDEN)),
     row("check_deregister_interval_min", Duration, Idle(OVERRIDDEN)),

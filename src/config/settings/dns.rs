@@ -75,8 +75,8 @@ settings! {
 
 fn domain(text: &str) -> Result<String, &'static str> {
     let name = text.trim_matches('.').to_lowercase();
-    let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    let is_label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(is_good);
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let is_label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(is_valid);
     if name.split('.').all(is_label) {
         Ok(format!("{name}."))
     } else {
@@ -92,13 +92,13 @@ fn strategy(word: &str) -> Result<RecursorStrategy, &'static str> {
 fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
     let mut found = Vec::new();
     for value in it.elements()? {
-        let filled = it.accept(value, it.machine.fill(value.as_str().unwrap_or_default()));
-        for text in filled.unwrap_or_default().split_whitespace() {
+        let expanded = it.accept(value, it.machine.expand(value.as_str().unwrap_or_default()));
+        for text in expanded.unwrap_or_default().split_whitespace() {
             let bare = parse_ip(text).map(|ip| SocketAddr::new(ip, DNS_PORT));
             let written = bare.or_else(|_| text.parse()).ok();
             match written.or_else(|| resolve_recursor(it, text)) {
                 Some(addr) if addr.ip().is_unspecified() => {
-                    it.refuse(value, "cannot be reached; use the address of a name server")
+                    it.refuse(value, "cannot be reached; use the address of a name server");
                 }
                 Some(addr) if !found.contains(&addr) => found.push(addr),
                 _ => {}
@@ -108,8 +108,9 @@ fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
     Some(found)
 }
 
-/// Resolves `host` or `host:port`, preferring IPv4 as Consul does. A failure is only a warning:
-/// this agent may be the machine's name server, and then has to start without one.
+/// Resolves `host` or `host:port`, preferring IPv4 as Consul does. A failure is only a warning,
+/// because this agent may itself be the machine's DNS server. In that case no name resolves until
+/// the agent has started.
 fn resolve_recursor(it: &mut Reader<'_>, text: &str) -> Option<SocketAddr> {
     if it.machine.is_placeholder {
         return None;

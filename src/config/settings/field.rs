@@ -80,9 +80,9 @@ impl<T: Field> Field for BTreeMap<String, T> {
     }
 }
 
-/// A type that is read in a standard way, so that a row needs no function of its own.
+/// A type with a default parser, which `settings!` uses if a setting names no parser of its own.
 pub(super) trait Plain: Sized {
-    /// `None` if the value is absent, or invalid and reported.
+    /// `None` if the value is absent or invalid. An invalid value is also reported as an error.
     fn read(it: &mut Reader<'_>) -> Option<Self>;
 }
 

@@ -83,13 +83,13 @@ fn has_page(it: &mut Reader<'_>) -> Option<bool> {
 }
 
 fn content_path(text: &str) -> Result<String, &'static str> {
-    let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '/');
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '/');
     let parts: Vec<&str> = text.split('/').filter(|part| !part.is_empty()).collect();
     let is_version = |part: &str| {
         let digits = part.strip_prefix('v').unwrap_or_default();
         !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
     };
-    if !text.chars().all(is_good) {
+    if !text.chars().all(is_valid) {
         Err("may contain only letters, digits, -, _ and /")
     } else if parts.first().is_none_or(|part| is_version(part)) {
         Err("conflicts with the API's paths; use another path, such as /ui/")

@@ -89,8 +89,8 @@ fn data_dir(it: &mut Reader<'_>) -> Option<PathBuf> {
 }
 
 fn check_pair(name: &str, value: &str) -> Result<(), &'static str> {
-    let is_good = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    if name.is_empty() || !name.chars().all(is_good) {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    if name.is_empty() || !name.chars().all(is_valid) {
         return Err("has a name with characters other than letters, digits, - and _");
     }
     if name.chars().count() > META_NAME_CHARS_MAX {

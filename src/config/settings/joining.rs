@@ -64,18 +64,19 @@ settings! {
     "disable_coordinates" => disable_coordinates, default("false");
 }
 
-/// Checks every source, even after an invalid one. A template may expand to several addresses.
+/// Reads `retry_join` or `start_join`, and reports every invalid entry. A template may expand to
+/// several addresses.
 fn sources(it: &mut Reader<'_>) -> Option<Texts> {
     let mut sources = Vec::new();
     for value in it.elements()? {
         let text = value.as_str().unwrap_or_default().trim();
-        let Some(filled) = it.accept(value, it.machine.fill(text)) else {
+        let Some(expanded) = it.accept(value, it.machine.expand(text)) else {
             continue;
         };
         let given: Vec<&str> = match text {
             "" => Vec::new(),
             _ if text.contains("{{") && !JoinSource::is_query(text) => {
-                filled.split_whitespace().collect()
+                expanded.split_whitespace().collect()
             }
             _ => vec![text],
         };

@@ -72,7 +72,8 @@ use super::report::Report;
 use super::{Config, QueryCheck};
 use reader::Reader;
 
-/// Rows, their group, and their heading if it is not the group's.
+/// A section of the settings table: its settings, their group, and an optional `--help` heading
+/// that replaces the group's.
 type Part = (&'static [Setting], Group, Option<&'static str>);
 
 /// The parts of the table, in the order of `--help`.

@@ -21,9 +21,10 @@ pub(super) const COUNT_MAX: i64 = 0xffff_ffff;
 
 /// The state of one pass over the table of settings.
 pub(super) struct Reader<'a> {
-    /// The row that is being read.
+    /// The setting that is being read.
     pub(super) setting: &'static Setting,
-    /// The result so far. Only the fields of earlier rows have their final values.
+    /// The configuration being built. Only settings that come earlier in the table have their final
+    /// values.
     pub(super) config: Config,
     pub(super) merged: &'a Merged,
     /// The machine on which the configuration will be used.
@@ -88,14 +89,14 @@ impl<'a> Reader<'a> {
     /// without a result counts as absent; this causes a warning.
     pub(super) fn template<T>(&mut self, parse: impl Fn(&str) -> Result<T, String>) -> Option<T> {
         let (value, text) = (self.value()?, self.text()?);
-        let filled = self.accept(value, self.machine.fill(text))?;
-        if filled.trim().is_empty() {
+        let expanded = self.accept(value, self.machine.expand(text))?;
+        if expanded.trim().is_empty() {
             let (key, why) = (self.setting.key, self.machine.no_match_reason());
             self.report
                 .warn(format!("{key} = {text:?} is ignored: it {why}"));
             return None;
         }
-        self.accept(value, parse(filled.trim()))
+        self.accept(value, parse(expanded.trim()))
     }
 
     /// Parses each element of a list.

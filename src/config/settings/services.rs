@@ -11,7 +11,7 @@ use crate::types::Loose;
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
                           'enable_script_checks' or 'enable_local_script_checks' to true";
 
-/// Types of watches that Consul has for its proxies.
+/// Watch types that only Consul's service mesh uses.
 const MESH_WATCHES: [&str; 3] = ["agent_service", "connect_leaf", "connect_roots"];
 
 settings! {
@@ -80,7 +80,7 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
         // This fails only for keys that are not strings, and there are none.
         let mut json = serde_json::to_value(block).unwrap_or_default();
         if key == "checks" {
-            name_after_id(&mut json);
+            default_name_to_id(&mut json);
         }
         let [kind, name] = ["type", "name"].map(|field| json.get(field).and_then(Value::as_str));
         if let Some(kind) = kind.filter(|kind| key == "watches" && MESH_WATCHES.contains(kind)) {
@@ -97,7 +97,8 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
                 it.refuse(block, format!("is invalid{name}: {why}"));
             }
             Ok((checks, _)) if !runs_scripts && checks.iter().any(|one| one.probe.is_script()) => {
-                // If a file is validated alone, another file may enable scripts.
+                // `quorate validate` only warns, because a file that it was not given may enable
+                // scripts.
                 if it.machine.is_placeholder {
                     it.report.warn(format!("{subject} {NO_SCRIPTS}"));
                 } else {
@@ -124,8 +125,8 @@ fn script_checks(it: &Reader<'_>) -> ScriptChecks {
     }
 }
 
-/// In a file, unlike in the API, Consul accepts a check that has only an id.
-fn name_after_id(check: &mut Value) {
+/// Uses a check's ID as its name if it has none. Consul allows this in files, but not in the API.
+fn default_name_to_id(check: &mut Value) {
     let Ok(mut fields) = Loose::new(check.clone()) else {
         return;
     };

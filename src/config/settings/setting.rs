@@ -44,7 +44,7 @@ impl Kind {
 pub(crate) enum Verdict {
     /// The setting works.
     Works,
-    /// The setting is accepted, and has no effect for the harmless reason given.
+    /// The setting is accepted, and ignored without a warning. The text says why that is harmless.
     Idle(&'static str),
     /// The setting is accepted with a warning. The text says what is missing.
     Missing(&'static str),
@@ -117,8 +117,9 @@ pub struct Setting {
     pub(crate) verdict: Verdict,
     /// Deprecated names at the top level of a file, which are accepted with a warning.
     pub(crate) former: &'static [&'static str],
-    /// Values that cause no warning or error, because they describe what this program does anyway.
-    /// `=key` stands for the value of another setting.
+    /// For an unsupported setting, the values that match what Quorate does anyway and so cause no
+    /// warning or error, such as `false` for `acl.enabled`. `=key` stands for the value of the
+    /// setting `key`.
     pub(crate) harmless: &'static [&'static str],
     /// The name of a boolean setting that, when false, disables this setting.
     pub(crate) enabled_by: Option<&'static str>,
@@ -126,18 +127,21 @@ pub struct Setting {
     pub(crate) dev: Option<&'static str>,
     /// Whether zero means the default, as in Consul. Generated files often contain such zeros.
     pub(crate) zero_is_default: bool,
-    /// Whether the value keeps its structure: a list then holds blocks, and any other kind accepts
-    /// anything. This is not a [`Kind`], because new variants would break users' matches.
+    /// Whether the value may contain nested blocks. A list then holds blocks, as `services` does,
+    /// and any other kind accepts any value. This is not a [`Kind`] variant, because adding one
+    /// would break exhaustive matches in other crates.
     pub(crate) is_nested: bool,
-    /// The value in a configuration, with secrets masked; `None` for settings without effect.
+    /// Returns the setting's value for display, with secrets masked; `None` for settings without
+    /// effect.
     pub(crate) show: Option<Show>,
-    /// Compares the stored values, to find the differences that `show` masks.
+    /// Whether the setting differs between two configurations. Comparing the output of `show` would
+    /// miss a changed secret.
     pub(crate) differs: fn(&Config, &Config) -> bool,
     /// Parses and checks the value, and stores it in the configuration.
     pub(super) store: fn(&mut Reader<'_>),
 }
 
-/// A setting that is not stored.
+/// Declares a setting that is recognized but has no field in `Config`.
 pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Setting {
     Setting {
         key,
@@ -162,7 +166,7 @@ pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Sett
     }
 }
 
-/// A setting that is not stored, and accepts any value.
+/// Like `row`, for a setting that accepts any value or block.
 pub(super) const fn any(key: &'static str, verdict: Verdict) -> Setting {
     row(key, Kind::Map, verdict).nested()
 }
@@ -208,13 +212,15 @@ impl Setting {
         self
     }
 
-    /// For a string that is stored as another type, such as a list of addresses.
+    /// Marks a setting that is a string in files but another type in `Config`. For example,
+    /// `client_addr` is stored as a list of addresses.
     pub(super) const fn written_as_string(mut self) -> Self {
         self.kind = Kind::Text;
         self
     }
 
-    /// Replaces the field as the value that is shown and compared. Not for secrets.
+    /// Sets a custom display function. A reload then detects changes by comparing its output, so do
+    /// not use this for secrets, whose output is masked.
     pub(super) const fn show(mut self, show: Show) -> Self {
         self.show = Some(show);
         self.differs = |_, _| false;

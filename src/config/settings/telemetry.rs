@@ -42,15 +42,15 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
     if text.starts_with("unix:///") {
         return Ok(text.to_owned());
     }
-    // In Go, an empty host is this machine.
+    // As in Go, an address without a host, such as `:8125`, means localhost.
     if text.starts_with(':') && text.matches(':').count() == 1 {
         return host_and_port(&format!("127.0.0.1{text}"));
     }
     let parts = text.rsplit_once(':');
-    let is_good = parts.is_some_and(|(host, port)| {
+    let is_valid = parts.is_some_and(|(host, port)| {
         !host.is_empty() && !host.contains(['/', ' ']) && port.parse::<u16>().is_ok()
     });
-    if is_good {
+    if is_valid {
         Ok(text.to_owned())
     } else {
         Err("must be a host and a port, as in 127.0.0.1:8125")

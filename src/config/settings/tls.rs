@@ -139,8 +139,8 @@ fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5
     ]
 }
 
-/// Parses a TLS version; `tls12` is the form in Consul's old setting. Versions that are too old are
-/// accepted, because they only set a lower limit.
+/// Parses a TLS version; `tls12` is the form in Consul's old setting. TLS 1.0 and 1.1 are not
+/// supported, so a minimum below 1.2 is raised to 1.2.
 fn min_version(word: &str) -> Result<MinVersion, &'static str> {
     match word {
         "TLSv1_0" | "TLSv1_1" | "TLSv1_2" | "TLS_AUTO" | "tls10" | "tls11" | "tls12" => {

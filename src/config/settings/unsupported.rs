@@ -7,7 +7,7 @@ use super::Verdict;
 use super::reader::Reader;
 use crate::config::merged::plain_text;
 
-/// Warns once for all settings of the same missing feature.
+/// Reports the unsupported settings in use. Settings for the same missing feature share a warning.
 pub(super) fn check(it: &mut Reader<'_>) {
     let mut missing: Vec<(&str, Vec<&str>)> = Vec::new();
     for setting in super::all() {

@@ -7,20 +7,20 @@ use super::{Position, SyntaxError};
 /// A position in a document.
 pub(super) struct Cursor<'a> {
     rest: Chars<'a>,
-    spot: Position,
+    pos: Position,
 }
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self {
             rest: text.chars(),
-            spot: Position::START,
+            pos: Position::START,
         }
     }
 
     /// The position of the next character.
-    pub(super) const fn spot(&self) -> Position {
-        self.spot
+    pub(super) const fn pos(&self) -> Position {
+        self.pos
     }
 
     /// The text that has not been read yet.
@@ -37,10 +37,10 @@ impl<'a> Cursor<'a> {
     pub(super) fn next(&mut self) -> Option<char> {
         let found = self.rest.next()?;
         if found == '\n' {
-            self.spot.line += 1;
-            self.spot.column = 1;
+            self.pos.line += 1;
+            self.pos.column = 1;
         } else {
-            self.spot.column += 1;
+            self.pos.column += 1;
         }
         Some(found)
     }
@@ -57,9 +57,9 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads characters while the condition holds.
-    pub(super) fn take_while(&mut self, is_good: impl Fn(char) -> bool) -> &'a str {
+    pub(super) fn take_while(&mut self, is_valid: impl Fn(char) -> bool) -> &'a str {
         let before = self.rest();
-        while self.peek().is_some_and(&is_good) {
+        while self.peek().is_some_and(&is_valid) {
             self.next();
         }
         let taken = before.len() - self.rest().len();
@@ -73,7 +73,7 @@ impl<'a> Cursor<'a> {
 
     /// An error at the next character.
     pub(super) fn fail<T>(&self, why: impl Into<String>) -> Result<T, SyntaxError> {
-        fail_at(self.spot, why)
+        fail_at(self.pos, why)
     }
 
     /// An error that names the next character, or the end, and what was expected.
@@ -86,7 +86,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// An error at a position.
-pub(super) fn fail_at<T>(spot: Position, why: impl Into<String>) -> Result<T, SyntaxError> {
+pub(super) fn fail_at<T>(pos: Position, why: impl Into<String>) -> Result<T, SyntaxError> {
     let why = why.into();
-    Err(SyntaxError { spot, why })
+    Err(SyntaxError { pos, why })
 }

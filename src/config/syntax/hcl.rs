@@ -29,14 +29,14 @@ impl Parser<'_> {
         depth: usize,
         opened: Option<Position>,
     ) -> Result<Vec<Entry>, SyntaxError> {
-        check_depth(depth, self.cursor.spot())?;
+        check_depth(depth, self.cursor.pos())?;
         let mut entries = Vec::new();
         loop {
-            self.skip_blank()?;
+            self.skip_whitespace()?;
             match (self.cursor.peek(), opened) {
                 (None, None) => return Ok(entries),
-                (None, Some(spot)) => {
-                    return fail_at(spot, "the block that begins here is not closed");
+                (None, Some(pos)) => {
+                    return fail_at(pos, "the block that begins here is not closed");
                 }
                 (Some('}'), Some(_)) => {
                     self.cursor.next();
@@ -44,7 +44,7 @@ impl Parser<'_> {
                 }
                 _ => entries.push(self.entry(depth)?),
             }
-            self.skip_blank()?;
+            self.skip_whitespace()?;
             self.cursor.eat(",");
         }
     }
@@ -53,13 +53,13 @@ impl Parser<'_> {
     fn entry(&mut self, depth: usize) -> Result<Entry, SyntaxError> {
         let mut keys = self.key()?;
         loop {
-            self.skip_blank()?;
-            let spot = self.cursor.spot();
-            check_depth(depth + keys.len(), spot)?;
+            self.skip_whitespace()?;
+            let pos = self.cursor.pos();
+            check_depth(depth + keys.len(), pos)?;
             match self.cursor.peek() {
                 Some('{') => {
                     let value = self.value(depth + keys.len())?;
-                    return nest(keys, value, spot);
+                    return nest(keys, value, pos);
                 }
                 Some('=') => break,
                 Some('"') => keys.extend(self.key()?),
@@ -68,20 +68,20 @@ impl Parser<'_> {
             }
         }
         self.cursor.next();
-        self.skip_blank()?;
-        let spot = self.cursor.spot();
+        self.skip_whitespace()?;
+        let pos = self.cursor.pos();
         let value = self.value(depth + keys.len())?;
-        nest(keys, value, spot)
+        nest(keys, value, pos)
     }
 
     /// Parses one key. Dots in a key without quotes separate blocks.
     fn key(&mut self) -> Result<Vec<Key>, SyntaxError> {
-        let spot = self.cursor.spot();
+        let pos = self.cursor.pos();
         match self.cursor.peek() {
-            Some('"') => Ok(vec![(quoted::parse_hcl(&mut self.cursor)?, spot)]),
+            Some('"') => Ok(vec![(quoted::parse_hcl(&mut self.cursor)?, pos)]),
             Some(c) if is_key_start(c) => {
                 let word = self.cursor.take_while(is_key_part);
-                let part = |part: &str| (part.to_owned(), spot);
+                let part = |part: &str| (part.to_owned(), pos);
                 Ok(word.split('.').map(part).collect())
             }
             _ => self.cursor.unexpected("a key"),
@@ -90,48 +90,48 @@ impl Parser<'_> {
 
     /// Parses a value. `depth` is its nesting level, if it is a block or list.
     fn value(&mut self, depth: usize) -> Result<Tree, SyntaxError> {
-        let spot = self.cursor.spot();
+        let pos = self.cursor.pos();
         match self.cursor.peek() {
             Some('"') => quoted::parse_hcl(&mut self.cursor).map(Tree::Text),
             Some('<') => quoted::parse_heredoc(&mut self.cursor).map(Tree::Text),
             Some('[') => self.list(depth),
             Some('{') => {
                 self.cursor.next();
-                self.entries(depth, Some(spot)).map(Tree::Block)
+                self.entries(depth, Some(pos)).map(Tree::Block)
             }
             Some('-' | '0'..='9') => {
-                let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '+' | '-');
-                let text = self.cursor.take_while(is_good);
+                let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '+' | '-');
+                let text = self.cursor.take_while(is_valid);
                 match number::parse_hcl(text) {
                     Some(number) => Ok(number),
-                    None => fail_at(spot, "this is not a number; a string needs quotes"),
+                    None => fail_at(pos, "this is not a number; a string needs quotes"),
                 }
             }
             Some(c) if is_key_start(c) => match self.cursor.take_while(is_key_part) {
                 "true" => Ok(Tree::Bool(true)),
                 "false" => Ok(Tree::Bool(false)),
-                _ => fail_at(spot, "a string needs quotes"),
+                _ => fail_at(pos, "a string needs quotes"),
             },
             _ => self.cursor.unexpected("a value"),
         }
     }
 
     fn list(&mut self, depth: usize) -> Result<Tree, SyntaxError> {
-        let opened = self.cursor.spot();
+        let opened = self.cursor.pos();
         check_depth(depth, opened)?;
         self.cursor.next();
         let mut items = Vec::new();
         loop {
-            self.skip_blank()?;
+            self.skip_whitespace()?;
             if self.cursor.eat("]") {
                 return Ok(Tree::List(items));
             }
             if self.cursor.peek().is_none() {
                 return fail_at(opened, "the list that begins here is not closed");
             }
-            let spot = self.cursor.spot();
-            items.push((spot, self.value(depth + 1)?));
-            self.skip_blank()?;
+            let pos = self.cursor.pos();
+            items.push((pos, self.value(depth + 1)?));
+            self.skip_whitespace()?;
             let is_last = !self.cursor.eat(",");
             if is_last && !matches!(self.cursor.peek(), Some(']') | None) {
                 return self.cursor.unexpected("`,` or `]`");
@@ -140,7 +140,7 @@ impl Parser<'_> {
     }
 
     /// Skips white space and comments.
-    fn skip_blank(&mut self) -> Result<(), SyntaxError> {
+    fn skip_whitespace(&mut self) -> Result<(), SyntaxError> {
         loop {
             self.cursor
                 .take_while(|c| matches!(c, ' ' | '\t' | '\r' | '\n'));
@@ -155,7 +155,7 @@ impl Parser<'_> {
     }
 
     fn skip_long_comment(&mut self) -> Result<(), SyntaxError> {
-        let opened = self.cursor.spot();
+        let opened = self.cursor.pos();
         self.cursor.eat("/*");
         while !self.cursor.eat("*/") {
             if self.cursor.next().is_none() {
@@ -167,15 +167,15 @@ impl Parser<'_> {
 }
 
 /// Nests a value under its keys. For example, `a b { ... }` becomes `a { b { ... } }`.
-fn nest(keys: Vec<Key>, value: Tree, spot: Position) -> Result<Entry, SyntaxError> {
+fn nest(keys: Vec<Key>, value: Tree, pos: Position) -> Result<Entry, SyntaxError> {
     let mut keys = keys.into_iter();
-    let Some((key, spot)) = keys.next() else {
-        return fail_at(spot, "a key is missing");
+    let Some((key, pos)) = keys.next() else {
+        return fail_at(pos, "a key is missing");
     };
-    let value = keys.rev().fold(value, |value, (key, spot)| {
-        Tree::Block(vec![Entry { key, spot, value }])
+    let value = keys.rev().fold(value, |value, (key, pos)| {
+        Tree::Block(vec![Entry { key, pos, value }])
     });
-    Ok(Entry { key, spot, value })
+    Ok(Entry { key, pos, value })
 }
 
 fn is_key_start(c: char) -> bool {

@@ -10,20 +10,20 @@ use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quo
 /// Parses a document. As in Consul, JSON in an HCL file may have trailing commas.
 pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
     let mut cursor = Cursor::new(text);
-    skip_blank(&mut cursor);
-    let opened = cursor.spot();
+    skip_whitespace(&mut cursor);
+    let opened = cursor.pos();
     if !cursor.eat("{") {
         return cursor.unexpected("`{`");
     }
     let entries = object(&mut cursor, 1, opened, format)?;
-    skip_blank(&mut cursor);
+    skip_whitespace(&mut cursor);
     match cursor.peek() {
         None => Ok(entries),
         Some(_) => cursor.fail("unexpected content after the closing brace"),
     }
 }
 
-fn skip_blank(cursor: &mut Cursor<'_>) {
+fn skip_whitespace(cursor: &mut Cursor<'_>) {
     cursor.take_while(|c| matches!(c, ' ' | '\t' | '\r' | '\n'));
 }
 
@@ -36,24 +36,24 @@ fn object(
 ) -> Result<Vec<Entry>, SyntaxError> {
     check_depth(depth, opened)?;
     let mut entries = Vec::new();
-    skip_blank(cursor);
+    skip_whitespace(cursor);
     if cursor.eat("}") {
         return Ok(entries);
     }
     loop {
-        skip_blank(cursor);
-        let spot = cursor.spot();
+        skip_whitespace(cursor);
+        let pos = cursor.pos();
         if cursor.peek() != Some('"') {
             return cursor.unexpected("a key in quotes");
         }
         let key = quoted::parse_json(cursor)?;
-        skip_blank(cursor);
+        skip_whitespace(cursor);
         if !cursor.eat(":") {
             return cursor.unexpected("`:`");
         }
-        skip_blank(cursor);
+        skip_whitespace(cursor);
         let value = value(cursor, depth, format)?;
-        entries.push(Entry { key, spot, value });
+        entries.push(Entry { key, pos, value });
         if is_last(cursor, "}", opened, format)? {
             return Ok(entries);
         }
@@ -68,14 +68,14 @@ fn list(
 ) -> Result<Tree, SyntaxError> {
     check_depth(depth, opened)?;
     let mut items = Vec::new();
-    skip_blank(cursor);
+    skip_whitespace(cursor);
     if cursor.eat("]") {
         return Ok(Tree::List(items));
     }
     loop {
-        skip_blank(cursor);
-        let spot = cursor.spot();
-        items.push((spot, value(cursor, depth, format)?));
+        skip_whitespace(cursor);
+        let pos = cursor.pos();
+        items.push((pos, value(cursor, depth, format)?));
         if is_last(cursor, "]", opened, format)? {
             return Ok(Tree::List(items));
         }
@@ -89,10 +89,10 @@ fn is_last(
     opened: Position,
     format: Format,
 ) -> Result<bool, SyntaxError> {
-    skip_blank(cursor);
-    let comma = cursor.spot();
+    skip_whitespace(cursor);
+    let comma = cursor.pos();
     if cursor.eat(",") {
-        skip_blank(cursor);
+        skip_whitespace(cursor);
         let is_trailing = cursor.eat(closing);
         if is_trailing && !matches!(format, Format::Hcl) {
             return fail_at(comma, "JSON allows no comma after the last item; remove it");
@@ -112,29 +112,29 @@ fn is_last(
 }
 
 fn value(cursor: &mut Cursor<'_>, depth: usize, format: Format) -> Result<Tree, SyntaxError> {
-    let spot = cursor.spot();
+    let pos = cursor.pos();
     match cursor.peek() {
         Some('"') => quoted::parse_json(cursor).map(Tree::Text),
         Some('{') => {
             cursor.next();
-            object(cursor, depth + 1, spot, format).map(Tree::Block)
+            object(cursor, depth + 1, pos, format).map(Tree::Block)
         }
         Some('[') => {
             cursor.next();
-            list(cursor, depth + 1, spot, format)
+            list(cursor, depth + 1, pos, format)
         }
         Some('-' | '0'..='9') => {
-            let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '+' | '-');
-            match number::parse_json(cursor.take_while(is_good)) {
+            let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '+' | '-');
+            match number::parse_json(cursor.take_while(is_valid)) {
                 Some(number) => Ok(number),
-                None => fail_at(spot, "this is not a number"),
+                None => fail_at(pos, "this is not a number"),
             }
         }
         Some(c) if c.is_ascii_alphabetic() => match cursor.take_while(char::is_alphanumeric) {
             "true" => Ok(Tree::Bool(true)),
             "false" => Ok(Tree::Bool(false)),
             "null" => Ok(Tree::Null),
-            _ => fail_at(spot, "a string needs quotes"),
+            _ => fail_at(pos, "a string needs quotes"),
         },
         _ => cursor.unexpected("a value"),
     }

@@ -33,7 +33,7 @@ impl Position {
 /// A syntax error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SyntaxError {
-    pub spot: Position,
+    pub pos: Position,
     /// What is wrong. It quotes at most one character of the text, because the text may be a
     /// secret.
     pub why: String,
@@ -46,7 +46,7 @@ pub(super) struct Entry {
     /// The key as written, without quotes.
     pub key: String,
     /// The position of the key.
-    pub spot: Position,
+    pub pos: Position,
     pub value: Tree,
 }
 
@@ -105,20 +105,20 @@ impl Format {
             Self::Toml => toml::parse(text),
         };
         parsed.map_err(|mut error| {
-            if let Some(cause) = self.cause(text, error.spot) {
+            if let Some(cause) = self.cause(text, error.pos) {
                 error.why = format!("{}; {cause}", error.why);
             }
             error
         })
     }
 
-    /// A hint for the syntax error at `spot`, if it is typical of text that was copied from a web
+    /// A hint for the syntax error at `pos`, if it is typical of text that was copied from a web
     /// page or a word processor.
-    fn cause(self, text: &str, spot: Position) -> Option<&'static str> {
-        let (_, line) = (1..).zip(text.lines()).find(|(at, _)| spot.line.eq(at))?;
+    fn cause(self, text: &str, pos: Position) -> Option<&'static str> {
+        let (_, line) = (1..).zip(text.lines()).find(|(at, _)| pos.line.eq(at))?;
         let rest = (1..)
             .zip(line.chars())
-            .skip_while(|(at, _)| spot.column.gt(at));
+            .skip_while(|(at, _)| pos.column.gt(at));
         let rest: String = rest.map(|(_, c)| c).take(3).collect();
         match rest.chars().next()? {
             '\u{a0}' | '\u{200b}' | '\u{202f}' => {
@@ -142,12 +142,12 @@ pub(super) fn parse_integer(text: &str) -> Option<i64> {
 }
 
 /// Refuses nesting deeper than [`DEPTH_MAX`].
-fn check_depth(depth: usize, spot: Position) -> Result<(), SyntaxError> {
+fn check_depth(depth: usize, pos: Position) -> Result<(), SyntaxError> {
     if depth <= DEPTH_MAX {
         return Ok(());
     }
     Err(SyntaxError {
-        spot,
+        pos,
         why: format!("blocks and lists nest deeper than {DEPTH_MAX}"),
     })
 }

@@ -23,8 +23,8 @@ proptest! {
         for format in [Format::Hcl, Format::Json, Format::Toml] {
             if let Err(error) = format.parse(&text) {
                 let lines = text.matches('\n').count() + 1;
-                prop_assert!((1..=lines).contains(&error.spot.line));
-                prop_assert!(error.spot.column >= 1);
+                prop_assert!((1..=lines).contains(&error.pos.line));
+                prop_assert!(error.pos.column >= 1);
             }
         }
     }

@@ -10,15 +10,15 @@ const NOT_CLOSED: &str = "the string that begins here has no closing quote on it
 /// Escapes are Go's. `${...}` is kept unchanged, including quotes and line ends in it, because HCL
 /// 1 leaves interpolation to the program (hashicorp/hcl, `scanner.scanString`).
 pub(super) fn parse_hcl(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
-    let opened = cursor.spot();
+    let opened = cursor.pos();
     cursor.next();
     let mut text = String::new();
     loop {
-        let spot = cursor.spot();
+        let pos = cursor.pos();
         match cursor.next() {
             None | Some('\n') => return fail_at(opened, NOT_CLOSED),
             Some('"') => return Ok(text),
-            Some('\\') => text.push(hcl_escape(cursor, spot)?),
+            Some('\\') => text.push(hcl_escape(cursor, pos)?),
             Some('$') if cursor.peek() == Some('{') => {
                 text.push('$');
                 copy_interpolation(cursor, opened, &mut text)?;
@@ -51,22 +51,22 @@ fn copy_interpolation(
     }
 }
 
-fn hcl_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
+fn hcl_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
     let found = match cursor.peek() {
         Some('a') => '\u{7}',
         Some('v') => '\u{b}',
-        Some('x') => return hex_escape(cursor, spot, 2),
-        Some('U') => return hex_escape(cursor, spot, 8),
-        Some('0'..='7') => return octal_escape(cursor, spot),
-        Some('/') | None => return fail_at(spot, "unknown escape in a string"),
-        Some(_) => return shared_escape(cursor, spot),
+        Some('x') => return hex_escape(cursor, pos, 2),
+        Some('U') => return hex_escape(cursor, pos, 8),
+        Some('0'..='7') => return octal_escape(cursor, pos),
+        Some('/') | None => return fail_at(pos, "unknown escape in a string"),
+        Some(_) => return shared_escape(cursor, pos),
     };
     cursor.next();
     Ok(found)
 }
 
 /// The escapes that HCL 1 and JSON have in common.
-fn shared_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
+fn shared_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
     let found = match cursor.peek() {
         Some('"') => '"',
         Some('\\') => '\\',
@@ -75,10 +75,10 @@ fn shared_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, Syntax
         Some('n') => '\n',
         Some('r') => '\r',
         Some('t') => '\t',
-        Some('u') => return hex_escape(cursor, spot, 4),
+        Some('u') => return hex_escape(cursor, pos, 4),
         _ => {
             return fail_at(
-                spot,
+                pos,
                 "unknown escape in a string; double a literal backslash",
             );
         }
@@ -87,19 +87,19 @@ fn shared_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, Syntax
     Ok(found)
 }
 
-fn hex_escape(cursor: &mut Cursor<'_>, spot: Position, len: usize) -> Result<char, SyntaxError> {
+fn hex_escape(cursor: &mut Cursor<'_>, pos: Position, len: usize) -> Result<char, SyntaxError> {
     cursor.next();
     let code = take_code(cursor, len, 16);
     match code.and_then(char::from_u32) {
         Some(found) => Ok(found),
-        None => fail_at(spot, "the escape is not a Unicode character"),
+        None => fail_at(pos, "the escape is not a Unicode character"),
     }
 }
 
-fn octal_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
+fn octal_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
     match take_code(cursor, 3, 8).and_then(char::from_u32) {
         Some(found) => Ok(found),
-        None => fail_at(spot, "an octal escape needs three digits"),
+        None => fail_at(pos, "an octal escape needs three digits"),
     }
 }
 
@@ -113,17 +113,17 @@ fn take_code(cursor: &mut Cursor<'_>, len: usize, radix: u32) -> Option<u32> {
 
 /// Parses a JSON string (RFC 8259, section 7). The cursor is at the opening quote.
 pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
-    let opened = cursor.spot();
+    let opened = cursor.pos();
     cursor.next();
     let mut text = String::new();
     loop {
-        let spot = cursor.spot();
+        let pos = cursor.pos();
         match cursor.next() {
             None | Some('\n') => return fail_at(opened, NOT_CLOSED),
             Some('"') => return Ok(text),
-            Some('\\') => text.push(json_escape(cursor, spot)?),
+            Some('\\') => text.push(json_escape(cursor, pos)?),
             Some(c) if c < ' ' => {
-                return fail_at(spot, "a control character in a string has to be escaped");
+                return fail_at(pos, "a control character in a string has to be escaped");
             }
             Some(c) => text.push(c),
         }
@@ -131,16 +131,16 @@ pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError>
 }
 
 /// Parses an escape of JSON. Characters outside the basic plane take two `\u` escapes.
-fn json_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxError> {
+fn json_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
     const NO_PAIR: &str = "the escape is half of a surrogate pair";
     if cursor.eat("/") {
         return Ok('/');
     }
     if !cursor.eat("u") {
-        return shared_escape(cursor, spot);
+        return shared_escape(cursor, pos);
     }
     let Some(high) = take_code(cursor, 4, 16) else {
-        return fail_at(spot, "the escape `\\u` takes four hexadecimal digits");
+        return fail_at(pos, "the escape `\\u` takes four hexadecimal digits");
     };
     if let Some(found) = char::from_u32(high) {
         return Ok(found);
@@ -149,9 +149,9 @@ fn json_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxEr
     match (high, low.flatten()) {
         (0xd800..=0xdbff, Some(low @ 0xdc00..=0xdfff)) => {
             let code = 0x1_0000 + ((high - 0xd800) << 10) + (low - 0xdc00);
-            char::from_u32(code).map_or_else(|| fail_at(spot, NO_PAIR), Ok)
+            char::from_u32(code).map_or_else(|| fail_at(pos, NO_PAIR), Ok)
         }
-        _ => fail_at(spot, NO_PAIR),
+        _ => fail_at(pos, NO_PAIR),
     }
 }
 
@@ -161,14 +161,14 @@ fn json_escape(cursor: &mut Cursor<'_>, spot: Position) -> Result<char, SyntaxEr
 /// white space before the closing mark is removed from every line, if every line has it
 /// (hashicorp/hcl, `token.unindentHeredoc`).
 pub(super) fn parse_heredoc(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
-    let opened = cursor.spot();
+    let opened = cursor.pos();
     if !cursor.eat("<<") {
         return cursor.unexpected("`<<`");
     }
     let is_indented = cursor.eat("-");
     let mark = cursor.take_line().trim_end_matches('\r');
-    let is_good = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
-    if mark.is_empty() || !mark.chars().all(is_good) {
+    let is_valid = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
+    if mark.is_empty() || !mark.chars().all(is_valid) {
         return fail_at(
             opened,
             "`<<` needs a delimiter of letters and digits, then a new line",

@@ -26,7 +26,7 @@ fn shown_all(entries: &[Entry]) -> String {
 fn read(format: Format, text: &str) -> String {
     match format.parse(text) {
         Ok(entries) => shown_all(&entries),
-        Err(error) => format!("{}:{} {}", error.spot.line, error.spot.column, error.why),
+        Err(error) => format!("{}:{} {}", error.pos.line, error.pos.column, error.why),
     }
 }
 
@@ -247,7 +247,7 @@ fn toml_is_read_and_its_mistakes_are_told_in_one_line() {
     let error = Format::Toml
         .parse("# é\na = 1\nb = \"é\" = 2\n")
         .unwrap_err();
-    assert_eq!((error.spot.line, error.spot.column), (3, 9));
+    assert_eq!((error.pos.line, error.pos.column), (3, 9));
     assert!(
         !error.why.is_empty() && !error.why.contains('\n'),
         "{}",
@@ -269,12 +269,12 @@ fn every_key_and_element_keeps_its_place() {
         if let Tree::Block(inner) = &mut last.value {
             last = inner.pop().unwrap();
         }
-        assert_eq!((last.spot.line, last.spot.column), (3, 3), "{format:?}");
+        assert_eq!((last.pos.line, last.pos.column), (3, 3), "{format:?}");
         let Tree::List(items) = last.value else {
             panic!("{format:?}")
         };
-        let spot = items[1].0;
-        assert_eq!((spot.line, spot.column), (4, 5), "{format:?}");
+        let pos = items[1].0;
+        assert_eq!((pos.line, pos.column), (4, 5), "{format:?}");
     }
 }
 

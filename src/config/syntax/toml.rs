@@ -15,7 +15,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
         Ok(Item::Table(pairs)) => Ok(pairs.into_iter().map(|p| p.locate(&lines)).collect()),
         Ok(Item::Plain(_) | Item::Array(_)) => Ok(Vec::new()),
         Err(error) => Err(SyntaxError {
-            spot: lines.spot(error.span().unwrap_or_default().start),
+            pos: lines.pos(error.span().unwrap_or_default().start),
             why: one_line(error.message()),
         }),
     }
@@ -38,7 +38,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn spot(&self, offset: usize) -> Position {
+    fn pos(&self, offset: usize) -> Position {
         let before = self.starts.partition_point(|start| *start <= offset);
         let last = before.checked_sub(1).and_then(|at| self.starts.get(at));
         let start = last.copied().unwrap_or_default();
@@ -74,7 +74,7 @@ struct Pair {
 impl Pair {
     fn locate(self, lines: &Lines<'_>) -> Entry {
         Entry {
-            spot: lines.spot(self.key.span().start),
+            pos: lines.pos(self.key.span().start),
             key: self.key.into_inner(),
             value: self.item.locate(lines),
         }
@@ -88,8 +88,8 @@ impl Item {
             Self::Table(pairs) => Tree::Block(pairs.into_iter().map(|p| p.locate(lines)).collect()),
             Self::Array(items) => {
                 let locate = |item: Spanned<Self>| {
-                    let spot = lines.spot(item.span().start);
-                    (spot, item.into_inner().locate(lines))
+                    let pos = lines.pos(item.span().start);
+                    (pos, item.into_inner().locate(lines))
                 };
                 Tree::List(items.into_iter().map(locate).collect())
             }

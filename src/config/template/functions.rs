@@ -88,13 +88,13 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
         ("limit", [Text(count), Interfaces(list)]) => {
             let count = count
                 .parse()
-                .map_err(|_unfit| "has a template whose limit is not a number")?;
+                .map_err(|_invalid| "has a template whose limit is not a number")?;
             Interfaces(list.iter().take(count).cloned().collect())
         }
         ("offset", [Text(count), Interfaces(list)]) => {
             let count: i64 = count
                 .parse()
-                .map_err(|_unfit| "has a template whose offset is not a number")?;
+                .map_err(|_invalid| "has a template whose offset is not a number")?;
             let from_end = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
             let skipped = if count < 0 {
                 list.len().saturating_sub(from_end)
@@ -173,7 +173,7 @@ fn select(
     let words: Vec<String> = what.to_lowercase().split('|').map(str::to_owned).collect();
     let fits: Filter = match by.to_lowercase().as_str() {
         "name" | "address" => {
-            let pattern = Regex::new(what).map_err(|_unfit| wrong())?;
+            let pattern = Regex::new(what).map_err(|_invalid| wrong())?;
             if by.eq_ignore_ascii_case("name") {
                 Box::new(move |one| pattern.is_match(&one.name))
             } else {
@@ -207,7 +207,7 @@ fn select(
             Box::new(move |one| words.iter().any(|word| is(word, one)))
         }
         "size" => {
-            let bits: u32 = what.parse().map_err(|_unfit| wrong())?;
+            let bits: u32 = what.parse().map_err(|_invalid| wrong())?;
             Box::new(move |one| one.bits == bits)
         }
         "flag" | "flags" => {
@@ -257,8 +257,9 @@ fn flag(word: &str) -> Option<Flag> {
 /// Whether an interface matches the flags. As in go-sockaddr, either the interface has all the
 /// interface flags, or its address has one of the address properties.
 fn has_flags(flags: &[Flag], one: &Interface) -> bool {
-    let mut asked = flags.iter().filter_map(|(flags, _)| *flags).peekable();
-    let of_interface = asked.peek().is_some() && asked.all(|asked| one.flags.contains(asked));
+    let mut required = flags.iter().filter_map(|(flags, _)| *flags).peekable();
+    let of_interface =
+        required.peek().is_some() && required.all(|required| one.flags.contains(required));
     let mut rules = flags.iter().filter_map(|(_, rule)| *rule);
     of_interface || rules.any(|rule| rule(one.addr))
 }
@@ -311,7 +312,7 @@ fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
     let own = mask(one.bits, width);
     let moved = match what.to_lowercase().as_str() {
         "mask" => {
-            let bits: u32 = by.parse().map_err(|_unfit| wrong())?;
+            let bits: u32 = by.parse().map_err(|_invalid| wrong())?;
             let cut = address(addr & mask(bits.min(width), width), width);
             return Ok(Interface {
                 addr: cut,
@@ -321,11 +322,11 @@ fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
         }
         _ if !by.trim_start().starts_with(['+', '-']) => return Err(wrong()),
         "address" => {
-            let by: i64 = by.trim().parse().map_err(|_unfit| wrong())?;
+            let by: i64 = by.trim().parse().map_err(|_invalid| wrong())?;
             addr.wrapping_add_signed(by.into())
         }
         "network" => {
-            let by: i64 = by.trim().parse().map_err(|_unfit| wrong())?;
+            let by: i64 = by.trim().parse().map_err(|_invalid| wrong())?;
             (addr & own) | (0_u128.wrapping_add_signed(by.into()) & !own & mask(width, width))
         }
         _ => return Err(wrong()),

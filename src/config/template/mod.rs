@@ -27,29 +27,29 @@ enum Value {
 /// # Errors
 /// What is wrong with a template. It is not an error if no interface matches: the template is then
 /// replaced by nothing.
-pub(super) fn fill(text: &str, interfaces: &[Interface]) -> Result<String, String> {
-    let mut filled = String::new();
-    Filler { interfaces }.nodes(&parse::parse(text)?, None, &mut filled)?;
-    Ok(filled)
+pub(super) fn expand(text: &str, interfaces: &[Interface]) -> Result<String, String> {
+    let mut expanded = String::new();
+    Expander { interfaces }.nodes(&parse::parse(text)?, None, &mut expanded)?;
+    Ok(expanded)
 }
 
-struct Filler<'a> {
+struct Expander<'a> {
     interfaces: &'a [Interface],
 }
 
-impl Filler<'_> {
+impl Expander<'_> {
     /// Evaluates the parts of a template. `dot` is the value of `.`.
     fn nodes(
         &self,
         nodes: &[Node],
         dot: Option<&Value>,
-        filled: &mut String,
+        expanded: &mut String,
     ) -> Result<(), String> {
         for node in nodes {
             match node {
-                Node::Text(text) => filled.push_str(text),
+                Node::Text(text) => expanded.push_str(text),
                 Node::Show(pipeline) => match self.pipeline(pipeline, dot)? {
-                    Value::Text(text) => filled.push_str(&text),
+                    Value::Text(text) => expanded.push_str(&text),
                     Value::Interfaces(_) => {
                         let why = "has a template that returns interfaces; end it with | attr \
                              \"address\"";
@@ -64,7 +64,7 @@ impl Filler<'_> {
                     };
                     for one in all {
                         let dot = Value::Interfaces(vec![one]);
-                        self.nodes(inner, Some(&dot), filled)?;
+                        self.nodes(inner, Some(&dot), expanded)?;
                     }
                 }
             }

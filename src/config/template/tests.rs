@@ -1,6 +1,6 @@
 //! Common templates, with the interfaces of a machine that runs containers.
 
-use super::{Flags, Interface, fill};
+use super::{Flags, Interface, expand};
 
 fn interfaces() -> Vec<Interface> {
     let up = Flags::IFF_UP.union(Flags::IFF_BROADCAST);
@@ -89,7 +89,7 @@ fn templates_give_the_addresses_that_go_sockaddr_gives() {
         ("a {{- \" \" -}} b {{ GetPrivateIP }}", "a b 10.0.2.15"),
     ];
     for (text, wanted) in rows {
-        assert_eq!(fill(text, &interfaces()).as_deref(), Ok(wanted), "{text}");
+        assert_eq!(expand(text, &interfaces()).as_deref(), Ok(wanted), "{text}");
     }
 }
 
@@ -127,9 +127,13 @@ fn a_template_that_is_wrong_is_told_with_what_is_wrong() {
         ),
     ];
     for (text, wanted) in rows {
-        let told = fill(text, &interfaces()).expect_err(text);
+        let told = expand(text, &interfaces()).expect_err(text);
         assert!(told.contains(wanted), "{text}: {told}");
     }
     let deep = "{{ range GetAllInterfaces }}".repeat(9);
-    assert!(fill(&deep, &interfaces()).unwrap_err().contains("too deep"));
+    assert!(
+        expand(&deep, &interfaces())
+            .unwrap_err()
+            .contains("too deep")
+    );
 }

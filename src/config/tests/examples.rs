@@ -14,7 +14,7 @@ fn example(name: &str) -> Result<Loaded, String> {
     load_on(&machine(), &[&path]).map_err(|errors| errors.to_string())
 }
 
-/// Describes where `found` lacks something of `wanted`; objects may have more fields.
+/// Describes how `found` differs from `wanted`. Extra fields in `found` are ignored.
 fn difference(found: &Value, wanted: &Value, at: &str) -> Option<String> {
     if let (Value::Object(found), Value::Object(wanted)) = (found, wanted) {
         return wanted.iter().find_map(|(key, wanted)| {

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 const END: &str = "<!-- end of what is made -->\n";
 
-/// One page has parts from two tests.
+/// Serializes access to the pages, because two tests update the same one.
 static PAGES: Mutex<()> = Mutex::new(());
 
 /// Compares the part of a page that is made from `source` with the expected text, or writes it.

@@ -45,8 +45,7 @@ fn every_mistake_is_told_at_once_with_its_place() {
         "c.toml:3:1: retry_max = \"5000000000\" is out of range; use 0 to 4294967295",
         "-client: client_addr = \"here\" must be an ip address",
         "-log-level: log_level = \"loud\" is not a log level; valid log levels are: [TRACE DEBUG \
-         INFO \
-         WARN ERROR]",
+         INFO WARN ERROR]",
     ];
     assert_eq!(told, wanted);
 }
@@ -291,9 +290,9 @@ fn values_at_the_edge_of_what_has_a_meaning_are_told_apart() {
         ("raft_protocol = 2", false),
         ("Ports { HTTP = 1 }", true),
     ];
-    for (text, is_good) in rows {
+    for (text, is_valid) in rows {
         let loaded = load(&[DATA, &format!("--hcl={text}")]);
-        assert_eq!(loaded.is_ok(), is_good, "{text}");
+        assert_eq!(loaded.is_ok(), is_valid, "{text}");
     }
 }
 
