@@ -15,12 +15,8 @@ pub struct QuorumBreaks {
 /// Checks whether this server's leave would break the quorum, that is, whether the remaining voters
 /// (not counting those also leaving) lack a live majority. The last voter may always leave.
 pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<QuorumBreaks> {
-    let is_voter = |peer: &&Peer| peer.is_voter;
-    if !peers
-        .iter()
-        .filter(is_voter)
-        .any(|peer| peer.raft_id == own)
-    {
+    let voters = || peers.iter().filter(|peer| peer.is_voter);
+    if !voters().any(|peer| peer.raft_id == own) {
         return None;
     }
     let status = |peer: &Peer| {
@@ -34,7 +30,7 @@ pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<
                 Some(MemberStatus::Leaving | MemberStatus::Left)
             )
     };
-    let rest = peers.iter().filter(is_voter).filter(|peer| !goes(peer));
+    let rest = voters().filter(|peer| !goes(peer));
     let mut rest: Vec<(String, bool)> = rest
         .map(|peer| {
             let is_alive = status(peer) == Some(MemberStatus::Alive);

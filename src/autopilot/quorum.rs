@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::{Peer, Server};
-use crate::types::{MemberStatus, RaftId};
-
-/// Maximum number of names listed in a message. The rest appear as "N more".
-const NAMES_SHOWN: usize = 8;
+use crate::types::{MemberStatus, RaftId, short_list};
 
 /// Too many voters are missing. No leader can be elected until enough return with their data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,32 +73,19 @@ pub fn quorum_lost(
     is_lost.then_some(QuorumLost { voters, missing })
 }
 
-impl QuorumLost {
-    fn has_unresponsive(&self) -> bool {
-        let mut missing = self.missing.iter();
-        missing.any(|voter| voter.absence == Absence::Deaf)
-    }
-}
-
 impl fmt::Display for QuorumLost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (missing, voters) = (self.missing.len(), self.voters);
-        write!(f, "{missing} of {voters} voters are missing: ")?;
-        for (place, Missing { name, absence }) in self.missing.iter().take(NAMES_SHOWN).enumerate()
-        {
-            let separator = if place == 0 { "" } else { ", " };
+        let names = short_list(self.missing.iter().map(|Missing { name, absence }| {
             let what = match absence {
                 Absence::Silent => "does not answer",
                 Absence::Deaf => "is alive, but its server port does not answer",
                 Absence::OtherDisk => "is back with another disk",
             };
-            write!(f, "{separator}{name} ({what})")?;
-        }
-        let more = missing.saturating_sub(NAMES_SHOWN);
-        if more > 0 {
-            write!(f, ", {more} more")?;
-        }
-        if self.has_unresponsive() {
+            format!("{name} ({what})")
+        }));
+        write!(f, "{missing} of {voters} voters are missing: {names}")?;
+        if self.missing.iter().any(|it| it.absence == Absence::Deaf) {
             f.write_str("; check whether the live servers hang, and open their server ports")?;
         }
         f.write_str(

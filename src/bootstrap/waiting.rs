@@ -4,12 +4,9 @@
 
 use std::fmt;
 
-use crate::types::{Address, ClusterId, NodeName, Reason};
+use crate::types::{Address, ClusterId, NodeName, Reason, short_list};
 
 use super::Expectation;
-
-/// Maximum number of names listed in a message. The rest appear as "N more".
-const NAMES_SHOWN: usize = 8;
 
 /// Why a server is waiting instead of bootstrapping.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -130,15 +127,14 @@ impl fmt::Display for Waiting {
                  whole, or start with an empty one",
             ),
             Self::Ambiguous { clusters } => {
-                let clusters = list(clusters);
+                let clusters = short_list(clusters);
                 write!(f, "more than one cluster was found: {clusters}")
             }
             Self::Mismatch { own, others } => {
-                let others: Vec<String> = others
+                let others = others
                     .iter()
-                    .map(|(name, says)| format!("{name} says {says}"))
-                    .collect();
-                write!(f, "this server says {own}, {}", list(&others))
+                    .map(|(name, value)| format!("{name} says {value}"));
+                write!(f, "this server says {own}, {}", short_list(others))
             }
             Self::UnknownPeers {
                 silent,
@@ -146,7 +142,7 @@ impl fmt::Display for Waiting {
                 sources,
             } => unknown_peers(f, silent, unreached, sources),
             Self::Servers { here, expect } => {
-                let (count, names) = (here.len(), list(here));
+                let (count, names) = (here.len(), short_list(here));
                 write!(f, "{count} of {expect} servers are here: {names}")
             }
             Self::StandBy { proposer } => {
@@ -157,7 +153,7 @@ impl fmt::Display for Waiting {
                 None => write!(f, "cluster {cluster} is being bootstrapped"),
             },
             Self::Blocked { cluster, silent } => {
-                let silent = list(silent);
+                let silent = short_list(silent);
                 write!(
                     f,
                     "the bootstrap of cluster {cluster} waits for servers that do not answer \
@@ -178,9 +174,9 @@ fn unknown_peers(
     f.write_str("these may be in a cluster and give no answer:")?;
     let mut separator = " ";
     for (what, names) in [
-        ("servers", list(silent)),
-        ("addresses", list(unreached)),
-        ("sources", list(sources)),
+        ("servers", short_list(silent)),
+        ("addresses", short_list(unreached)),
+        ("sources", short_list(sources)),
     ] {
         if !names.is_empty() {
             write!(f, "{separator}{what} {names}")?;
@@ -192,18 +188,4 @@ fn unknown_peers(
 
 fn texts<T: fmt::Display>(items: &[T]) -> Vec<String> {
     items.iter().map(ToString::to_string).collect()
-}
-
-/// Joins the first `NAMES_SHOWN` items with commas, followed by "N more" for the rest.
-fn list<T: fmt::Display>(items: &[T]) -> String {
-    let mut shown: Vec<String> = items
-        .iter()
-        .take(NAMES_SHOWN)
-        .map(ToString::to_string)
-        .collect();
-    let more = items.len().saturating_sub(NAMES_SHOWN);
-    if more > 0 {
-        shown.push(format!("{more} more"));
-    }
-    shown.join(", ")
 }

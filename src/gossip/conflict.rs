@@ -167,30 +167,21 @@ impl Conflict {
 
     fn fmt_clusters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // If only a datagram was seen, the cluster id is unknown rather than absent.
-        let name = |cluster: Option<ClusterId>, party: &Party| match cluster {
+        let cluster_of = |party: &Party| match party.cluster {
             Some(id) => format!("cluster {id}"),
             None if party.node_id.is_some() => String::from("no cluster yet"),
             None => String::from("another cluster"),
         };
-        write!(
-            f,
-            "Member {} belongs to {}, ",
-            self.theirs.name_and_addr(),
-            name(self.theirs.cluster, &self.theirs)
-        )?;
+        let (ours, our_cluster) = (self.ours.name_and_addr(), cluster_of(&self.ours));
+        let (theirs, their_cluster) = (self.theirs.name_and_addr(), cluster_of(&self.theirs));
+        write!(f, "Member {theirs} belongs to {their_cluster}, ")?;
         match self.kind {
             ConflictKind::AmbiguousCluster => write!(
                 f,
-                "while {} is with members of {}; a blank agent between two clusters joins neither",
-                self.ours.name_and_addr(),
-                name(self.ours.cluster, &self.ours)
+                "while {ours} is with members of {our_cluster}; \
+                 a blank agent between two clusters joins neither"
             ),
-            _ => write!(
-                f,
-                "{} to {}",
-                self.ours.name_and_addr(),
-                name(self.ours.cluster, &self.ours)
-            ),
+            _ => write!(f, "{ours} to {our_cluster}"),
         }
     }
 

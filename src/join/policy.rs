@@ -66,11 +66,9 @@ impl Policy {
         let shortened = interval.min(MEMBER_BACKOFF_MAX);
         let times = interval
             .as_millis()
-            .div_ceil(MEMBER_BACKOFF_MAX.as_millis())
-            .max(1);
-        let times = u32::try_from(times).map_or(NonZeroU32::MAX, |times| {
-            NonZeroU32::new(times).unwrap_or(NonZeroU32::MIN)
-        });
+            .div_ceil(MEMBER_BACKOFF_MAX.as_millis());
+        let times = u32::try_from(times).unwrap_or(u32::MAX);
+        let times = NonZeroU32::new(times).unwrap_or(NonZeroU32::MIN);
         Self::configured(shortened, retry_max.map(|max| max.saturating_mul(times)))
     }
 

@@ -31,14 +31,12 @@ fn parse_uuid(text: &str) -> Result<u128, IdError> {
     let groups: Vec<&str> = text.split('-').collect();
     let shape: Vec<usize> = groups.iter().map(|group| group.len()).collect();
     let hex = text.chars().all(|c| c == '-' || c.is_ascii_hexdigit());
-    if shape != [8, 4, 4, 4, 12] || !hex {
-        return Err(IdError {
+    match u128::from_str_radix(&groups.concat(), 16) {
+        Ok(bits) if hex && shape == [8, 4, 4, 4, 12] => Ok(bits),
+        _ => Err(IdError {
             text: text.to_owned(),
-        });
+        }),
     }
-    u128::from_str_radix(&groups.concat(), 16).map_err(|_not_hex| IdError {
-        text: text.to_owned(),
-    })
 }
 
 macro_rules! id {

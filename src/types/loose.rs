@@ -92,18 +92,14 @@ impl Loose {
     /// The value cannot be read as a boolean.
     pub fn flag(&mut self, name: &str) -> Taken<bool> {
         let value = self.take(name).unwrap_or(Value::Bool(false));
-        match &value {
-            Value::Bool(flag) => return Ok(*flag),
-            Value::String(text) if text.is_empty() => return Ok(false),
-            Value::String(text) => {
-                if let Some(flag) = parse_switch(text) {
-                    return Ok(flag);
-                }
-            }
-            Value::Number(number) => return Ok(number.as_f64() != Some(0.0)),
-            _ => {}
-        }
-        Err(wrong(&self.path(name), "true or false", &value))
+        let flag = match &value {
+            Value::Bool(flag) => Some(*flag),
+            Value::String(text) if text.is_empty() => Some(false),
+            Value::String(text) => parse_switch(text),
+            Value::Number(number) => Some(number.as_f64() != Some(0.0)),
+            _ => None,
+        };
+        flag.ok_or_else(|| wrong(&self.path(name), "true or false", &value))
     }
 
     /// An integer; `None` if absent.
@@ -244,11 +240,7 @@ fn wrong(field: &str, expected: &'static str, value: &Value) -> LooseError {
         Value::Object(_) => "an object",
     };
     LooseError {
-        field: if field.is_empty() {
-            "the body".to_owned()
-        } else {
-            field.to_owned()
-        },
+        field: if field.is_empty() { "the body" } else { field }.to_owned(),
         expected,
         found,
     }

@@ -88,7 +88,8 @@ fn ready(facts: &Facts) -> Option<Said> {
     } else {
         has_server_with_leader(facts)
     };
-    (facts.cluster.is_some() && is_led && facts.is_current).then(|| words::ready(facts))
+    let cluster = facts.cluster?;
+    (is_led && facts.is_current).then(|| words::ready(cluster))
 }
 
 /// Whether a server that answered this client knows a leader.
@@ -158,18 +159,13 @@ fn cut_off(facts: &Facts) -> Option<Said> {
 /// Reports a TLS mismatch. A rejected incoming connection counts only if this agent is waiting for
 /// other servers, because the remote peer may be one of them.
 fn tls_mismatch(facts: &Facts) -> Option<Said> {
-    let waits = || {
-        bootstrap_reason(
-            facts,
-            &[
-                Reason::Joining,
-                Reason::WaitingForServers,
-                Reason::WaitingUnknownPeers,
-                Reason::FoundNotAsked,
-            ],
-        )
-    };
-    let caller = || waits().and_then(|_waits| facts.tls_caller.clone());
+    let waiting = [
+        Reason::Joining,
+        Reason::WaitingForServers,
+        Reason::WaitingUnknownPeers,
+        Reason::FoundNotAsked,
+    ];
+    let caller = || bootstrap_reason(facts, &waiting).and_then(|_| facts.tls_caller.clone());
     facts.tls_called.clone().or_else(caller)
 }
 

@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use super::{Facts, Said, Source, Told, Voter};
-use crate::types::{ClusterId, Reason};
-
-/// Maximum number of names listed in a message. The rest appear as "N more".
-const NAMES_SHOWN: usize = 8;
+use super::{Said, Source, Told, Voter};
+use crate::types::{ClusterId, Reason, short_list};
 
 /// The values of N in the message "no answer for N s or more" about a slow join source, longest
 /// first. The actual wait is rounded down to one of them. A lookup times out after 30 s.
@@ -22,7 +19,7 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let line = match missing.as_slice() {
         [] => reason.prose().to_owned(),
-        names => format!("{}: {}", reason.prose(), list(names)),
+        names => format!("{}: {}", reason.prose(), short_list(names)),
     };
     Said {
         reason,
@@ -47,7 +44,7 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
             "{}; no answer for {} s or more from {}",
             said.line,
             least.as_secs(),
-            list(&names)
+            short_list(&names)
         );
     }
     let is_new = |name: &String| !said.missing.contains(name);
@@ -73,25 +70,20 @@ pub(super) fn leaving(stages: &[String]) -> Said {
 
 /// The message when the agent is in a cluster without a leader.
 pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
-    let told: Vec<String> = voters
-        .iter()
-        .map(|voter| {
-            if voter.is_alive {
-                voter.name.clone()
-            } else {
-                format!("{} (does not answer)", voter.name)
-            }
-        })
-        .collect();
+    let names = short_list(voters.iter().map(|voter| {
+        let note = if voter.is_alive {
+            ""
+        } else {
+            " (does not answer)"
+        };
+        format!("{}{note}", voter.name)
+    }));
     let gone = voters.iter().filter(|voter| !voter.is_alive);
     Said {
         reason: Reason::NoLeader,
-        line: match told.as_slice() {
+        line: match voters {
             [] => format!("cluster {cluster} has no leader"),
-            told => format!(
-                "cluster {cluster} has no leader; its voters: {}",
-                list(told)
-            ),
+            _ => format!("cluster {cluster} has no leader; its voters: {names}"),
         },
         missing: gone.map(|voter| voter.name.clone()).collect(),
     }
@@ -107,14 +99,10 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
 }
 
 /// The message when the agent is ready.
-pub(super) fn ready(facts: &Facts) -> Said {
-    let line = match facts.cluster {
-        Some(cluster) => format!("in cluster {cluster}"),
-        None => Reason::Ready.prose().to_owned(),
-    };
+pub(super) fn ready(cluster: ClusterId) -> Said {
     Said {
         reason: Reason::Ready,
-        line,
+        line: format!("in cluster {cluster}"),
         missing: Vec::new(),
     }
 }
@@ -125,7 +113,7 @@ pub(super) fn port_unreached(not_calling: &[String]) -> Said {
         reason: Reason::PortUnreached,
         line: format!(
             "these servers are alive in gossip, but none of them can reach this server's port: {}",
-            list(not_calling)
+            short_list(not_calling)
         ),
         missing: not_calling.to_vec(),
     }
@@ -144,11 +132,8 @@ pub(super) fn told(told: &Told) -> Said {
 pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
     let mut said = Said::plain(Reason::NoServers);
     if !gone.is_empty() {
-        let told: Vec<String> = gone
-            .iter()
-            .map(|(name, state)| format!("{name} ({state})"))
-            .collect();
-        said.line = format!("{}; it knows of {}", said.line, list(&told));
+        let known = gone.iter().map(|(name, state)| format!("{name} ({state})"));
+        said.line = format!("{}; it knows of {}", said.line, short_list(known));
         said.missing = gone.iter().map(|(name, _)| name.clone()).collect();
     }
     said
@@ -158,17 +143,10 @@ pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
 pub(super) fn servers_silent(servers: &[String], error: &str) -> Said {
     Said {
         reason: Reason::ServersSilent,
-        line: format!("none of the servers answers: {}; {error}", list(servers)),
+        line: format!(
+            "none of the servers answers: {}; {error}",
+            short_list(servers)
+        ),
         missing: servers.to_vec(),
     }
-}
-
-/// Joins the first `NAMES_SHOWN` items with commas, followed by "N more" for the rest.
-fn list(items: &[String]) -> String {
-    let mut shown: Vec<String> = items.iter().take(NAMES_SHOWN).cloned().collect();
-    let more = items.len().saturating_sub(NAMES_SHOWN);
-    if more > 0 {
-        shown.push(format!("{more} more"));
-    }
-    shown.join(", ")
 }

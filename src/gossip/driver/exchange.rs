@@ -13,8 +13,8 @@ use crate::gossip::error::{GossipError, Step};
 use crate::gossip::key::Fingerprint;
 use crate::gossip::machine::Machine;
 use crate::gossip::wire::{
-    Encryption, Header, Malformed, Message, Mismatch, Side, StreamError, read_body, read_header,
-    write_message,
+    Encryption, Header, Malformed, Message, Mismatch, Side, StreamError, malformed, read_body,
+    read_header, write_message,
 };
 use crate::host::Stream;
 use crate::types::NodeId;
@@ -136,10 +136,6 @@ pub(super) async fn read(
         return Err(malformed("stream of two clusters"));
     }
     Ok((message, body.by))
-}
-
-pub(super) const fn malformed(what: &'static str) -> StreamError {
-    StreamError::Malformed(Malformed { what })
 }
 
 /// Converts a stream error on an outgoing connection to a [`GossipError`].

@@ -9,13 +9,13 @@ use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::exchange::{exchange, malformed, read, write};
+use super::exchange::{exchange, read, write};
 use super::slots::Slot;
 use super::{Driver, keyring};
 use crate::gossip::call::Partner;
 use crate::gossip::error::GossipError;
 use crate::gossip::wire::{
-    Header, Message, Mismatch, Side, StreamError, read_header, write_mismatch,
+    Header, Message, Mismatch, Side, StreamError, malformed, read_header, write_mismatch,
 };
 use crate::host::Stream;
 use crate::types::Announcement;

@@ -103,12 +103,9 @@ impl Encryption {
         if datagram.len() > DATAGRAM_BYTES_MAX {
             return Err(Dropped::Malformed);
         }
-        let (header, rest) = datagram
-            .split_at_checked(HEADER_BYTES)
-            .ok_or(Dropped::Malformed)?;
-        let Some((&[a, b, version, mode], theirs)) = header.split_first_chunk() else {
-            return Err(Dropped::Malformed);
-        };
+        let split = datagram.split_first_chunk::<HEADER_BYTES>();
+        let (header, rest) = split.ok_or(Dropped::Malformed)?;
+        let [a, b, version, mode, theirs @ ..] = *header;
         if [a, b] != MAGIC || version != VERSION {
             return Err(Dropped::Malformed);
         }
@@ -134,10 +131,8 @@ impl Encryption {
 
 /// Whether the datagram's header says that its sender belongs to a cluster (a non-zero tag).
 pub(crate) fn has_cluster_tag(datagram: &[u8]) -> bool {
-    let said = datagram
-        .split_at_checked(HEADER_BYTES)
-        .and_then(|(header, _rest)| header.split_first_chunk::<4>());
-    said.is_some_and(|(_, theirs)| theirs != tag(None))
+    let header = datagram.first_chunk::<HEADER_BYTES>();
+    header.is_some_and(|header| !header.ends_with(&tag(None)))
 }
 
 /// The upper half of the cluster id, or zero for `None`. A real id never yields zero, because this

@@ -20,7 +20,8 @@ pub(crate) use record::{
     Intent, IntentKind, News, Record, check_size, encode_news, is_reachable, parse_news,
 };
 pub(crate) use stream::{
-    Header, Mismatch, Side, StreamError, read_body, read_header, write_message, write_mismatch,
+    Header, Mismatch, Side, StreamError, malformed, read_body, read_header, write_message,
+    write_mismatch,
 };
 
 /// The first bytes of every datagram and TCP message.

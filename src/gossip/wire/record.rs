@@ -135,16 +135,10 @@ pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
     if bytes.len() > RECORD_BYTES_MAX {
         return Err(malformed);
     }
-    let (news, rest): (News, _) =
-        postcard::take_from_bytes(bytes).map_err(|_postcard| malformed)?;
-    let sound = match &news {
-        News::Says { says, .. } => is_valid(says),
-        News::Intent(_) => true,
-    };
-    if rest.is_empty() && sound {
-        Ok(news)
-    } else {
-        Err(malformed)
+    match postcard::take_from_bytes(bytes) {
+        Ok((News::Says { says, .. }, _)) if !is_valid(&says) => Err(malformed),
+        Ok((news, [])) => Ok(news),
+        Ok(_) | Err(_) => Err(malformed),
     }
 }
 

@@ -20,17 +20,16 @@ impl Engine {
         let Some((id, source)) = self.source_of(token) else {
             return;
         };
-        let attempt = match source.activity {
-            Activity::Resolving {
-                attempt,
-                token: awaited,
-            } if awaited == token => attempt,
-            Activity::Idle
-            | Activity::Resolving { .. }
-            | Activity::Joining { .. }
-            | Activity::Sleeping { .. }
-            | Activity::Ended(_) => return,
+        let Activity::Resolving {
+            attempt,
+            token: awaited,
+        } = source.activity
+        else {
+            return;
         };
+        if awaited != token {
+            return;
+        }
         match answer {
             Ok(found) => self.on_found(id, attempt, found, actions),
             Err(failure) => self.fail(id, attempt, failure, actions),
@@ -124,18 +123,13 @@ impl Engine {
         let Some((_, source)) = self.source_of(token) else {
             return;
         };
-        match source.activity {
-            Activity::Sleeping {
-                attempt,
-                token: awaited,
-            } if awaited == token => {
-                actions.push(source.resolve(attempt.saturating_add(1)));
-            }
-            Activity::Idle
-            | Activity::Resolving { .. }
-            | Activity::Joining { .. }
-            | Activity::Sleeping { .. }
-            | Activity::Ended(_) => {}
+        if let Activity::Sleeping {
+            attempt,
+            token: awaited,
+        } = source.activity
+            && awaited == token
+        {
+            actions.push(source.resolve(attempt.saturating_add(1)));
         }
     }
 
@@ -212,17 +206,14 @@ impl Engine {
     /// Returns the source and attempt number of the join in progress that has this token.
     fn joining(&mut self, token: Token) -> Option<(SourceId, u32)> {
         let (id, source) = self.source_of(token)?;
-        match source.activity {
-            Activity::Joining {
-                attempt,
-                token: awaited,
-            } if awaited == token => Some((id, attempt)),
-            Activity::Idle
-            | Activity::Resolving { .. }
-            | Activity::Joining { .. }
-            | Activity::Sleeping { .. }
-            | Activity::Ended(_) => None,
-        }
+        let Activity::Joining {
+            attempt,
+            token: awaited,
+        } = source.activity
+        else {
+            return None;
+        };
+        (awaited == token).then_some((id, attempt))
     }
 
     fn source_of(&mut self, token: Token) -> Option<(SourceId, &mut Source)> {

@@ -113,15 +113,11 @@ impl Header {
     }
 
     fn parse(bytes: [u8; HEADER_BYTES]) -> Result<Self, StreamError> {
-        let malformed = || StreamError::Malformed(Malformed { what: "stream" });
-        let (head, cluster) = bytes.split_first_chunk().ok_or_else(malformed)?;
-        let [a, b, version, mode] = *head;
+        let [a, b, version, mode, cluster @ ..] = bytes;
         if [a, b] != MAGIC || version != VERSION {
-            return Err(malformed());
+            return Err(malformed("stream"));
         }
-        let bits = cluster
-            .first_chunk()
-            .map_or(0, |bytes| u128::from_be_bytes(*bytes));
+        let bits = u128::from_be_bytes(cluster);
         Ok(Self {
             mode,
             cluster: (bits != 0).then_some(ClusterId::new(bits)),
@@ -137,7 +133,7 @@ impl Header {
             (MODE_WRONG_KEY, _) => Err(StreamError::Rejected(Mismatch::WrongKey)),
             (MODE_UNENCRYPTED, _) => Err(StreamError::Rejected(Mismatch::Unencrypted)),
             (MODE_NO_KEY, _) => Err(StreamError::Rejected(Mismatch::NoKey)),
-            (_, _) => Err(StreamError::Malformed(Malformed { what: "stream" })),
+            (_, _) => Err(malformed("stream")),
         }
     }
 
@@ -176,10 +172,7 @@ pub(crate) async fn write_message<W: AsyncWrite + Unpin>(
         write(stream, &prefix.to_be_bytes()).await?;
         write(stream, &bytes).await?;
     }
-    stream.flush().await.map_err(|source| StreamError::Io {
-        operation: "writing to",
-        source,
-    })
+    stream.flush().await.map_err(io_error("writing to"))
 }
 
 /// Writes a header-only response that reports a key mismatch to the remote agent.
@@ -234,9 +227,7 @@ pub(crate) async fn read_body<R: AsyncRead + Unpin>(
             break;
         }
         if bytes.is_empty() || message.len() > MESSAGE_BYTES_MAX {
-            return Err(StreamError::Malformed(Malformed {
-                what: "message without an end",
-            }));
+            return Err(malformed("message without an end"));
         }
     }
     Ok(Decrypted { text: message, by })
@@ -249,15 +240,12 @@ async fn read_chunk<R: AsyncRead + Unpin>(
 ) -> Result<Vec<u8>, StreamError> {
     let wanted = usize::try_from(len).unwrap_or(usize::MAX);
     if wanted > CHUNK_BYTES_MAX.saturating_add(OVERHEAD_BYTES) {
-        return Err(StreamError::Malformed(Malformed { what: "chunk" }));
+        return Err(malformed("chunk"));
     }
-    let fail = |source| StreamError::Io {
-        operation: "reading from",
-        source,
-    };
+    let fail = io_error("reading from");
     let mut bytes = Vec::new();
     let mut limited = stream.take(u64::from(len));
-    limited.read_to_end(&mut bytes).await.map_err(fail)?;
+    limited.read_to_end(&mut bytes).await.map_err(&fail)?;
     if bytes.len() == wanted {
         Ok(bytes)
     } else {
@@ -267,16 +255,18 @@ async fn read_chunk<R: AsyncRead + Unpin>(
 
 async fn read<R: AsyncRead + Unpin>(stream: &mut R, bytes: &mut [u8]) -> Result<(), StreamError> {
     let done = stream.read_exact(bytes).await;
-    done.map(drop).map_err(|source| StreamError::Io {
-        operation: "reading from",
-        source,
-    })
+    done.map(drop).map_err(io_error("reading from"))
 }
 
 async fn write<W: AsyncWrite + Unpin>(stream: &mut W, bytes: &[u8]) -> Result<(), StreamError> {
     let done = stream.write_all(bytes).await;
-    done.map_err(|source| StreamError::Io {
-        operation: "writing to",
-        source,
-    })
+    done.map_err(io_error("writing to"))
+}
+
+fn io_error(operation: &'static str) -> impl Fn(io::Error) -> StreamError {
+    move |source| StreamError::Io { operation, source }
+}
+
+pub(crate) const fn malformed(what: &'static str) -> StreamError {
+    StreamError::Malformed(Malformed { what })
 }
