@@ -45,7 +45,7 @@ pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<
 
 impl fmt::Display for QuorumBreaks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("leaving would break the quorum: the voters left would be ")?;
+        f.write_str("leaving would break the quorum: the remaining voters would be ")?;
         for (place, (name, is_alive)) in self.rest.iter().enumerate() {
             let separator = if place == 0 { "" } else { ", " };
             let word = if *is_alive { "alive" } else { "missing" };

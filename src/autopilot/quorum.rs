@@ -80,7 +80,7 @@ impl fmt::Display for QuorumLost {
             let what = match absence {
                 Absence::Silent => "does not answer",
                 Absence::Deaf => "is alive, but its server port does not answer",
-                Absence::OtherDisk => "is back with another disk",
+                Absence::OtherDisk => "restarted with a different data directory",
             };
             format!("{name} ({what})")
         }));

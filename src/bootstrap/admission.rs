@@ -37,7 +37,7 @@ pub enum Shut {
     #[error("this server is in cluster {0}")]
     OtherCluster(ClusterId),
     /// This server also knows of another cluster, and joins neither.
-    #[error("this server knows of cluster {0}, too")]
+    #[error("this server has also discovered cluster {0}")]
     Ambiguous(ClusterId),
     /// This server is taking part in a bootstrap proposal that the message does not belong to.
     #[error("this server is taking part in the bootstrap of cluster {0}")]

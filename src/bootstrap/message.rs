@@ -108,11 +108,11 @@ pub enum No {
     #[error("the proposal is malformed")]
     Malformed,
     /// This bootstrap proposal, or a later round from the same proposer, was already aborted.
-    #[error("the proposal is over")]
+    #[error("the proposal was already aborted")]
     Over,
     /// The server promised this bootstrap proposal but later refused it, because the proposer
     /// stopped responding.
-    #[error("it refused the proposal, because the proposer was silent")]
+    #[error("it refused the proposal, because the proposer stopped responding")]
     Refused,
     /// The server is taking part in another bootstrap proposal.
     #[error("it is taking part in the bootstrap of cluster {0}")]
@@ -124,7 +124,7 @@ pub enum No {
     #[error("it knows of cluster {0}")]
     Heard(ClusterId),
     /// The server expects a different number of servers.
-    #[error("it says {0}")]
+    #[error("it is configured with {0}")]
     Expects(Expectation),
     /// The bootstrap proposal pairs this server's node id with another raft id, or the reverse.
     #[error("its raft id and node id do not match the proposal")]
@@ -133,7 +133,7 @@ pub enum No {
     #[error("it has raft data but no record of its cluster")]
     LedgerLost,
     /// The server has reached the limit on the number of proposers that it records on disk.
-    #[error("it remembers too many proposers")]
+    #[error("it has reached its limit of recorded proposers")]
     Full,
     /// The proposer is not in the server's gossip member list yet.
     #[error("it does not know the proposer")]

@@ -57,7 +57,7 @@ pub enum Aborted {
         why: No,
     },
     /// Too few of the servers that may exist have consented.
-    #[error("{yes} of {electorate} possible servers consented, which is too few")]
+    #[error("only {yes} of {electorate} possible servers agreed to bootstrap")]
     TooFew {
         /// Number of servers that consented, including the proposer.
         yes: u64,

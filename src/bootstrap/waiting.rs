@@ -120,11 +120,11 @@ impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotAsked => f.write_str(
-                "this server was given no bootstrap_expect; it waits to be adopted by a cluster",
+                "this server has no bootstrap_expect and is waiting for a cluster to add it",
             ),
             Self::LedgerLost => f.write_str(
                 "the data directory holds raft data but no record of its cluster; restore it \
-                 whole, or start with an empty one",
+                 completely, or start with an empty one",
             ),
             Self::Ambiguous { clusters } => {
                 let clusters = short_list(clusters);
@@ -133,8 +133,8 @@ impl fmt::Display for Waiting {
             Self::Mismatch { own, others } => {
                 let others = others
                     .iter()
-                    .map(|(name, value)| format!("{name} says {value}"));
-                write!(f, "this server says {own}, {}", short_list(others))
+                    .map(|(name, value)| format!("{name} has {value}"));
+                write!(f, "this server has {own}, {}", short_list(others))
             }
             Self::UnknownPeers {
                 silent,
@@ -171,7 +171,7 @@ fn unknown_peers(
     unreached: &[Address],
     sources: &[String],
 ) -> fmt::Result {
-    f.write_str("these may be in a cluster and give no answer:")?;
+    f.write_str("no answer from peers that may already be in a cluster:")?;
     let mut separator = " ";
     for (what, names) in [
         ("servers", short_list(silent)),

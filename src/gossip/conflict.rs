@@ -178,8 +178,8 @@ impl Conflict {
         match self.kind {
             ConflictKind::AmbiguousCluster => write!(
                 f,
-                "while {ours} is with members of {our_cluster}; \
-                 a blank agent between two clusters joins neither"
+                "while {ours} already knows members of {our_cluster}; \
+                 a new agent that finds two clusters joins neither"
             ),
             _ => write!(f, "{ours} to {our_cluster}"),
         }

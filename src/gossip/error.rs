@@ -14,7 +14,7 @@ pub enum GossipError {
     /// The gossip address could not be bound.
     #[error(
         "listening for gossip over {protocol} at {addr}: stop whatever uses that address, or \
-         choose another one by `bind_addr` and `ports.serf_lan`"
+         choose another one with `bind_addr` and `ports.serf_lan`"
     )]
     Bind {
         /// `TCP` or `UDP`.
@@ -33,7 +33,7 @@ pub enum GossipError {
         addr: SocketAddr,
     },
     /// The announcement is too large for a datagram. The previous announcement remains in effect.
-    #[error("announcing {bytes} bytes about this agent, of which {max} fit a datagram")]
+    #[error("this agent's gossip metadata is {bytes} bytes; the limit is {max}")]
     Large {
         /// Size of the announcement, in bytes.
         bytes: usize,
@@ -49,7 +49,7 @@ pub enum GossipError {
         source: io::Error,
     },
     /// The exchange timed out.
-    #[error("{step} {addr} took too long")]
+    #[error("{step} {addr} timed out")]
     Timeout {
         /// The address.
         addr: SocketAddr,
@@ -57,7 +57,7 @@ pub enum GossipError {
         step: &'static str,
     },
     /// A different agent now listens at the intended member's address.
-    #[error("asking {addr}: another agent is there now")]
+    #[error("{addr} now belongs to a different agent")]
     Elsewhere {
         /// The address.
         addr: SocketAddr,
@@ -97,13 +97,13 @@ pub enum GossipError {
         addr: SocketAddr,
     },
     /// This agent requires encryption, and the other one does not encrypt.
-    #[error("{addr} gossips without a key, this agent with one; set `encrypt` there")]
+    #[error("{addr} does not encrypt gossip, but this agent requires it; set `encrypt` there")]
     KeyAbsentThere {
         /// The address.
         addr: SocketAddr,
     },
     /// The operating system failed to provide random bytes for a nonce.
-    #[error("encrypting gossip for {addr}: the system has no random numbers")]
+    #[error("encrypting gossip for {addr}: failed to generate a random nonce")]
     Randomness {
         /// The address.
         addr: SocketAddr,
@@ -119,19 +119,19 @@ pub enum GossipError {
     },
     /// The remote agent has no cluster yet. It postpones incoming joins until it has tried the
     /// addresses that it was itself configured to join.
-    #[error("{addr} has just started and asks its own sources first")]
+    #[error("{addr} has just started and is still trying its own join addresses")]
     Early {
         /// The remote agent's address.
         addr: SocketAddr,
     },
     /// The remote agent is leaving the cluster.
-    #[error("{addr} is leaving and takes no more members")]
+    #[error("{addr} is leaving and no longer accepts joins")]
     LeavingThere {
         /// The address.
         addr: SocketAddr,
     },
     /// This agent left or was stopped.
-    #[error("joining after this agent left or was stopped")]
+    #[error("cannot join: this agent has left or was stopped")]
     Stopped,
     /// No member has this name.
     #[error("No node found with name '{name}'")]

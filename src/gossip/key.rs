@@ -25,7 +25,7 @@ const FINGERPRINT_BYTES: usize = 4;
 #[non_exhaustive]
 pub enum KeyError {
     /// The length is not a valid AES key length.
-    #[error("a gossip key has 16, 24 or 32 bytes, this one {len}")]
+    #[error("a gossip key must be 16, 24 or 32 bytes long, not {len}")]
     Length {
         /// Length as given, in bytes.
         len: usize,

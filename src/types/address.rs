@@ -138,7 +138,7 @@ fn split_port(place: &str) -> Result<HostPort<'_>, &'static str> {
     if let Some(rest) = place.strip_prefix('[') {
         let (host, after) = rest.split_once(']').ok_or("no closing bracket")?;
         if host.parse::<Ipv6Addr>().is_err() {
-            return Err("brackets hold no IPv6 address");
+            return Err("brackets must contain an IPv6 address");
         }
         return match (after, after.strip_prefix(':')) {
             ("", _) => Ok((host, None)),
@@ -167,7 +167,7 @@ fn check_host(host: &str) -> Result<(), &'static str> {
     if host.chars().all(is_good) {
         Ok(())
     } else {
-        Err("a host takes letters, digits, . - and _")
+        Err("a host may contain only letters, digits, . - and _")
     }
 }
 

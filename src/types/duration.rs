@@ -34,7 +34,7 @@ pub fn parse_unsigned(text: &str) -> Result<Duration, &'static str> {
         return Err("is empty; write a number and a unit, such as 30s or 1h30m");
     }
     if text.starts_with('-') {
-        return Err("a duration below zero has no meaning here");
+        return Err("must not be negative");
     }
     let mut rest = text;
     let mut nanos = 0_u128;

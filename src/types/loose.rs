@@ -83,7 +83,7 @@ impl Loose {
     /// The field is a list or an object.
     pub fn text(&mut self, name: &str) -> Taken<String> {
         let value = self.take(name).unwrap_or_default();
-        text(value).map_err(|value| wrong(&self.path(name), "a text", &value))
+        text(value).map_err(|value| wrong(&self.path(name), "a string", &value))
     }
 
     /// A boolean; false if absent.
@@ -117,7 +117,7 @@ impl Loose {
             _ => None,
         };
         let fitting = number.and_then(|number| T::try_from(number).ok());
-        let expected = "a whole number within its bounds";
+        let expected = "an integer in the allowed range";
         match fitting {
             Some(number) => Ok(Some(number)),
             None => Err(wrong(&self.path(name), expected, &value)),
@@ -156,7 +156,7 @@ impl Loose {
     pub fn texts(&mut self, name: &str) -> Taken<Vec<String>> {
         let values = self.values(name).into_iter();
         let all: Result<Vec<String>, Value> = values.map(text).collect();
-        all.map_err(|value| wrong(&self.path(name), "a list of texts", &value))
+        all.map_err(|value| wrong(&self.path(name), "a list of strings", &value))
     }
 
     /// A map of strings. Its keys are user data and are kept exactly as written.
@@ -166,7 +166,7 @@ impl Loose {
     pub fn map(&mut self, name: &str) -> Taken<BTreeMap<String, String>> {
         let value = self.take(name).unwrap_or_default();
         let path = self.path(name);
-        let expected = "an object of texts";
+        let expected = "an object of strings";
         let fields = match value {
             Value::Object(fields) => fields,
             Value::Null => return Ok(BTreeMap::new()),
@@ -235,7 +235,7 @@ fn wrong(field: &str, expected: &'static str, value: &Value) -> LooseError {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
         Value::Number(_) => "that number",
-        Value::String(_) => "that text",
+        Value::String(_) => "that string",
         Value::Array(_) => "a list",
         Value::Object(_) => "an object",
     };
@@ -302,6 +302,6 @@ mod tests {
             "Check.Interval: a duration such as 10s is expected, not an invalid duration"
         );
         let error = object.text("Name").unwrap_err().to_string();
-        assert_eq!(error, "Name: a text is expected, not a list");
+        assert_eq!(error, "Name: a string is expected, not a list");
     }
 }

@@ -27,11 +27,11 @@ impl Stage {
     /// The heading of this category's section in the manual.
     pub const fn heading(self) -> &'static str {
         match self {
-            Self::Well => "Nothing is wrong, or it passes by itself",
-            Self::Finding => "Nobody else was found",
+            Self::Well => "Normal or temporary states",
+            Self::Finding => "No other agent was found",
             Self::Refused => "Others were found, and one side refuses the other",
             Self::Founding => "Servers were found, and there is no cluster yet",
-            Self::Serving => "There is a cluster, and it does not serve",
+            Self::Serving => "A cluster exists, but cannot serve requests",
         }
     }
 }
@@ -85,24 +85,24 @@ reasons! {
         "Nothing.";
     Starting, Well, "starting",
         "the agent has just started and has not looked for others yet",
-        "Nothing; it passes within a second.";
+        "Nothing; this lasts less than a second.";
     Looking, Well, "looking",
-        "the sources of join addresses are being asked",
+        "looking up join addresses",
         "Wait a few seconds. If the message names a source that gives no answer, check that this \
          machine can reach it. After 30 s the lookup times out and the code changes.";
     WaitingForProposer, Well, "waiting-for-proposer",
         "enough servers are here, and another server is about to start the bootstrap",
-        "Nothing; if it stays, look at the named server's own reason.";
+        "Nothing; if it persists, check the status of the named server.";
     FoundingInProgress, Well, "founding-in-progress",
         "servers are bootstrapping a cluster right now",
         "Nothing; if the proposing server is lost, the others abandon its proposal by themselves.";
     Joining, Well, "joining",
-        "a cluster exists, and this agent waits to be added to it",
+        "a cluster exists, and this agent is waiting to be added to it",
         "Nothing while the cluster has a leader; otherwise bring its servers back. If it is gone \
          for good, empty this agent's data directory, which holds no cluster data yet, and \
          restart the agent.";
     Formed, Well, "formed",
-        "the agent is in a cluster with a leader and catches up with it",
+        "the agent is in a cluster with a leader and is catching up",
         "Nothing; it is ready once it has applied what was committed and its node is in the \
          catalogue.";
     Leaving, Well, "leaving",
@@ -117,30 +117,30 @@ reasons! {
         "See the error of the source: it says what was searched and why nothing matched. Check \
          that the other agents are running and have the tag or name in the query.";
     DiscoveryGaps, Finding, "discovery-gaps",
-        "the source was read in part, and that part listed no address",
+        "part of the lookup failed, and the rest returned no address",
         "See the error of the source for the part that could not be read.";
     OnlySelf, Finding, "only-self",
         "only this agent itself was found",
-        "Start the others, or list their addresses beside this one's.";
+        "Start the other agents, or add their addresses to `retry_join`.";
     Misconfigured, Finding, "source-misconfigured",
-        "the source cannot work as it is configured",
-        "Correct the entry of `retry_join` that is named and start the agent again.";
+        "the source is misconfigured",
+        "Correct the named `retry_join` entry and restart the agent.";
     Credentials, Finding, "credentials",
-        "the source refuses the credentials, or there are none",
+        "the credentials for the source are missing or were rejected",
         "Give the agent valid credentials with permission to list instances. A cloud also refuses \
          credentials if the clock is wrong by minutes.";
     Throttled, Finding, "throttled",
-        "the source asks to be called less often",
-        "Nothing at once: the next attempt waits as long as the source asks.";
+        "the source is rate limiting requests",
+        "Nothing for now: the next attempt waits as long as the source asks.";
     DiscoveryTimeout, Finding, "discovery-timeout",
         "the source did not answer in time",
-        "See whether this machine reaches the source: routes, proxy, firewall.";
+        "Check that this machine can reach the source: routes, proxy, firewall.";
     DiscoveryFailed, Finding, "discovery-failed",
         "the source could not be queried, or its answer could not be read",
         "See the error of the source; for a DNS name, whether it resolves on this machine.";
     PeersUnreachable, Finding, "peers-unreachable",
         "no agent answered at any of the addresses",
-        "See whether agents run there, and whether port 8301 is open over TCP and UDP. That is the port to \
+        "Check that agents run there and port 8301 is open over TCP and UDP. That is the port to \
          join at, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
@@ -160,18 +160,18 @@ reasons! {
         "Make the sources list one cluster only, empty this agent's data directory, which holds \
          no cluster data yet, and restart the agent.";
     NodeIdConflict, Refused, "node-id-conflict",
-        "two agents that are alive use one node id, and the one that came later is refused",
+        "two live agents have the same node id, and the one that came later is refused",
         "Stop the agent that came later, or give it another node id; if its data directory is a \
          copy of the other's, start it with an empty one.";
     NameConflict, Refused, "name-conflict",
-        "two agents that are alive use one name, and the one that came later is refused",
+        "two live agents have the same name, and the one that came later is refused",
         "Give the agent that came later another `node_name`, or stop one of the two.";
     WrongDatacenter, Refused, "wrong-datacenter",
         "an agent tries to join agents of another datacenter, and they refuse it",
         "Set the same `datacenter` on it, or correct its addresses.";
     WaitingForServers, Founding, "waiting-for-servers",
-        "fewer servers are here than `bootstrap_expect` asks for",
-        "Start the servers that are missing, and let each find one of these.";
+        "fewer servers were found than `bootstrap_expect` requires",
+        "Start the missing servers, and join each to one of the listed servers.";
     WaitingUnknownPeers, Founding, "waiting-unknown-peers",
         "some known or listed servers do not answer, and could already be in a cluster",
         "Start them, open their port 8300, or take addresses that are gone for good off the list.";
@@ -196,7 +196,7 @@ reasons! {
         "the data directory holds raft data but no record of its cluster",
         "Restore the complete directory, or start with an empty one.";
     QuorumLost, Serving, "quorum-lost",
-        "too many voters are missing for a leader",
+        "too many voters are missing to elect a leader",
         "Start the servers whose data is intact, and check whether running servers hang or have \
          port 8300 blocked; if disks are lost for good, see `quorate operator raft recover \
          --plan`.";
@@ -211,7 +211,7 @@ reasons! {
         "servers are alive in gossip, but none answers this client on its server port",
         "Open the servers' port 8300 for this client.";
     Removed, Serving, "removed",
-        "this server was taken out of its cluster",
+        "this server was removed from its cluster",
         "To bring it back, start it with an empty data directory. It stops by itself, and does \
          not start with the old directory.";
 }

@@ -19,7 +19,7 @@ pub fn remedy(refusal: &io::Error) -> &'static str {
             "free disk space and start the agent again"
         }
         ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied => {
-            "let this user write there and start the agent again"
+            "make the path writable for this user and start the agent again"
         }
         ErrorKind::NotFound | ErrorKind::NotADirectory => {
             "find out what removed it, and check the data directory before starting the agent \

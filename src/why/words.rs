@@ -55,7 +55,7 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
 
 /// Appends a secondary note to the message, leaving the reason code unchanged.
 pub(super) fn with_note(mut said: Said, note: &str) -> Said {
-    said.line = format!("{}; besides, {note}", said.line);
+    said.line = format!("{}; also, {note}", said.line);
     said
 }
 
@@ -133,7 +133,7 @@ pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
     let mut said = Said::plain(Reason::NoServers);
     if !gone.is_empty() {
         let known = gone.iter().map(|(name, state)| format!("{name} ({state})"));
-        said.line = format!("{}; it knows of {}", said.line, short_list(known));
+        said.line = format!("{}; known servers: {}", said.line, short_list(known));
         said.missing = gone.iter().map(|(name, _)| name.clone()).collect();
     }
     said

@@ -20,7 +20,7 @@ fn a_lost_quorum_is_told_with_names_and_with_a_way_out() {
     assert!(told.starts_with(wanted), "{told}");
     view.servers[2].raft_id = RaftId::new(9);
     let told = lost(&view, &[]).unwrap().to_string();
-    let wanted = "2 of 3 voters are missing: s2 (does not answer), s3 (is back with another disk); \
+    let wanted = "2 of 3 voters are missing: s2 (does not answer), s3 (restarted with a different data directory); \
                   start the servers";
     assert!(told.starts_with(wanted), "{told}");
     assert!(

@@ -23,7 +23,7 @@ fn unknown_peers_are_told_by_kind() {
     };
     assert_eq!(
         waiting.to_string(),
-        "these may be in a cluster and give no answer: servers s3; addresses 10.0.0.9:8301"
+        "no answer from peers that may already be in a cluster: servers s3; addresses 10.0.0.9:8301"
     );
 }
 
@@ -36,6 +36,6 @@ fn a_mismatch_says_who_was_told_what() {
     assert_eq!(waiting.code(), "expect-mismatch");
     assert_eq!(
         waiting.to_string(),
-        "this server says bootstrap_expect = 3, s2 says bootstrap = true"
+        "this server has bootstrap_expect = 3, s2 has bootstrap = true"
     );
 }

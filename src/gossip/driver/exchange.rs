@@ -133,7 +133,7 @@ pub(super) async fn read(
         driver.step(|machine, now| machine.report.key_used(now, from, key));
     }
     if sender.is_some_and(|says| says.cluster != header.cluster) {
-        return Err(malformed("stream of two clusters"));
+        return Err(malformed("message (inconsistent cluster ids)"));
     }
     Ok((message, body.by))
 }

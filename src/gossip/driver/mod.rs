@@ -143,7 +143,7 @@ fn log_forgotten(before: &[Member], after: &[Member]) {
     for member in before {
         if !has_it(member) {
             let (name, addr) = (&member.says.name, member.says.gossip_addr);
-            info!(member = %name, %addr, "member forgotten");
+            info!(member = %name, %addr, "member removed from the member list");
         }
     }
 }

@@ -45,7 +45,7 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
         })?
     };
     let Err(error) = serving.await else { return };
-    debug!(%addr, %error, "gossip connection not answered");
+    debug!(%addr, %error, "failed to serve a gossip connection");
     if let StreamError::Malformed(_) = error {
         driver.step(|machine, _| machine.report.counters.turned_malformed += 1);
     } else if let StreamError::Unreadable(mismatch) = error {

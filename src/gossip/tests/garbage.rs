@@ -126,7 +126,7 @@ async fn a_port_that_accepts_and_stays_silent_is_given_up() {
     let report = agent.join(&[addr]).await;
     assert_eq!(
         report.failed[0].1.to_string(),
-        format!("reading from {addr} took too long")
+        format!("reading from {addr} timed out")
     );
 }
 

@@ -213,7 +213,7 @@ async fn without_the_same_key_nobody_joins_and_both_sides_know_why() {
     let rows = [
         (Some(1), Some(2), "gossip key mismatch with"),
         (None, Some(2), "accepts encrypted gossip only"),
-        (Some(1), None, "gossips without a key"),
+        (Some(1), None, "does not encrypt gossip"),
     ];
     for (from, to, text) in rows {
         let (from, to) = (make(from, "s1", 1), make(to, "s2", 2));

@@ -189,7 +189,7 @@ fn parse_list(bytes: &[u8]) -> Result<MemberList, Malformed> {
     while !rest.is_empty() {
         if others.len() >= RECORDS_MAX {
             return Err(Malformed {
-                what: "list of too many records",
+                what: "member list (too many members)",
             });
         }
         others.push(take_record(&mut rest)?);

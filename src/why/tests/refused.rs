@@ -10,7 +10,7 @@ fn an_address_that_refuses_goes_before_the_servers_that_are_missing() {
             let facts = refusing(founding(waits, false), reason);
             let told = decide(&facts);
             assert_eq!(told.missing, ["192.0.2.2:8301"]);
-            let line = format!("no; besides, {}", waits.prose());
+            let line = format!("no; also, {}", waits.prose());
             assert_eq!(told.line, line, "nothing is hidden");
             check([(reason, facts)]);
         }
@@ -93,5 +93,5 @@ fn another_key_is_why_there_is_no_leader_only_where_a_majority_of_the_voters_has
     ]);
     let told = decide(&lost(&third, &[1]));
     assert_eq!(told.missing, ["s1", "s2"]);
-    assert!(told.line.ends_with("; besides, no"), "{}", told.line);
+    assert!(told.line.ends_with("; also, no"), "{}", told.line);
 }

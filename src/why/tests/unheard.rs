@@ -65,7 +65,7 @@ fn a_client_without_a_server_names_those_that_it_knew() {
     assert_eq!(said.missing.len(), 10);
     assert!(
         said.line
-            .contains("it knows of s1 (192.0.2.1:8300, failed), s2")
+            .contains("known servers: s1 (192.0.2.1:8300, failed), s2")
     );
     assert!(said.line.ends_with("s8 (192.0.2.8:8300, failed), 2 more"));
 }

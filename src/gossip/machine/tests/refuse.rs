@@ -118,7 +118,7 @@ fn a_blank_agent_hears_its_own_sources_before_any_caller() {
     // Neither a member of cluster 2 nor a blank agent that joined one can add it to that cluster.
     for caller in [6, 9] {
         let refused = world.exchange(addr(caller), addr(5)).unwrap_err();
-        assert!(refused.contains("its own sources first"), "{refused}");
+        assert!(refused.contains("its own join addresses"), "{refused}");
     }
     let foreign = ClusterId::random(2 << 80);
     let datagram = Encryption::new(None).wrap(Some(foreign), b"x").unwrap();

@@ -83,7 +83,7 @@ pub(crate) enum StreamError {
     #[error("the other agent cannot decrypt the message")]
     Rejected(Mismatch),
     /// The operating system failed to provide random bytes for a nonce.
-    #[error("the system has no random numbers")]
+    #[error("failed to generate a random nonce")]
     Randomness,
 }
 
