@@ -23,14 +23,14 @@ pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<
         let mut known = servers.iter().filter(|s| s.raft_id == peer.raft_id);
         known.next().map(|server| server.status)
     };
-    let goes = |peer: &Peer| {
+    let is_leaving = |peer: &Peer| {
         peer.raft_id == own
             || matches!(
                 status(peer),
                 Some(MemberStatus::Leaving | MemberStatus::Left)
             )
     };
-    let rest = voters().filter(|peer| !goes(peer));
+    let rest = voters().filter(|peer| !is_leaving(peer));
     let mut rest: Vec<(String, bool)> = rest
         .map(|peer| {
             let is_alive = status(peer) == Some(MemberStatus::Alive);
@@ -48,8 +48,8 @@ impl fmt::Display for QuorumBreaks {
         f.write_str("leaving would break the quorum: the remaining voters would be ")?;
         for (place, (name, is_alive)) in self.rest.iter().enumerate() {
             let separator = if place == 0 { "" } else { ", " };
-            let word = if *is_alive { "alive" } else { "missing" };
-            write!(f, "{separator}{name} ({word})")?;
+            let status = if *is_alive { "alive" } else { "missing" };
+            write!(f, "{separator}{name} ({status})")?;
         }
         let needed = self.rest.len() / 2 + 1;
         write!(

@@ -13,7 +13,8 @@ pub fn majorities_meet(one: &BTreeSet<RaftId>, other: &BTreeSet<RaftId>) -> bool
         return false;
     }
     let both = one.intersection(other).count();
-    // The smallest overlap that a majority of `other` can have with `one`.
+    // Pick a majority of `other` that uses as few servers of `one` as possible. Then check whether
+    // the remaining servers of `one` could still form a majority of their own.
     let taken = majority(other).saturating_sub(other.len().saturating_sub(both));
     let left = one.len().saturating_sub(taken);
     left < majority(one)

@@ -120,10 +120,10 @@ pub(super) fn addition(view: &View) -> Option<Duty> {
 /// that has a replacement or is surplus. Failures alone never shrink the cluster below
 /// `bootstrap_expect` or `min_quorum`. A dead learner needs no replacement to be removed.
 ///
-/// The order of a replacement keeps the quorum size constant. With an odd number of voters the dead
-/// voter is removed first (3, 2, 3 voters: always a quorum of 2). With an even number the learner
-/// is promoted first (4, 5, 4: always 3). If `min_quorum` forbids the removal, the learner is
-/// promoted first.
+/// When a learner replaces a dead voter, the two steps are ordered to keep the quorum size
+/// constant. With an odd number of voters, the dead one is removed first: three voters and two both
+/// have a quorum of two. With an even number, the learner is promoted first: four voters and five
+/// both have a quorum of three. The learner also goes first if `min_quorum` forbids the removal.
 pub(super) fn succession(view: &View) -> Option<Duty> {
     let peers = || view.peers.iter();
     let is_ready = |peer: &&Peer| view.stable.contains(&peer.raft_id) && view.is_healthy(peer);

@@ -57,9 +57,9 @@ pub enum Shut {
 
 /// Decides whether an incoming raft message may be delivered.
 ///
-/// A proposed member that has promised accepts the proposal's messages (rule 8 of
-/// `src/docs/one-cluster.md`). Other servers, including a member that has refused the proposal
-/// (rule 9), accept them only after the cluster has committed its first entry.
+/// Until a new cluster has committed its first entry, only its initial voters accept its messages.
+/// Each must have promised to support the bootstrap, and must not have refused it since. Other
+/// servers accept the messages only after that commit (rules 8 and 9 of `src/docs/one-cluster.md`).
 pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,

@@ -1,8 +1,8 @@
 //! Handles bootstrap requests from other servers.
 //!
-//! Implements the receiver's side of [rules 7 to 9](crate::docs::one_cluster). A response that
-//! commits this server to something, such as a promise, comes with an updated [`Ledger`], which
-//! must be on disk before the response is sent.
+//! Implements the receiver's side of [rules 7 to 9](crate::docs::one_cluster). Some responses are
+//! binding, such as a promise to support one proposed cluster and no other. They come with new
+//! bootstrap state (a [`Ledger`]), which must be on disk before the response is sent.
 
 use super::{
     Answer, Ballot, Expectation, Fate, Ledger, Message, No, Proposal, Raft, Says, Seat, View,
@@ -50,12 +50,12 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
         cluster,
         electorate: view.electorate(),
     };
-    match obstacle(view, proposal) {
+    match reason_to_decline(view, proposal) {
         Some(why) => (None, Says::No { cluster, why }),
         None if view.ledger.bound() == Some(proposal) => (None, yes),
         None => {
-            // A proposer starts a new round only after its previous round is over (see `Ballot`),
-            // so any promise made to the earlier round is released.
+            // This server may still hold a promise for an earlier attempt by the same proposer.
+            // Release it: a proposer retries only after its previous attempt was aborted.
             let free = match view.ledger.bound() {
                 Some(earlier) => view.ledger.with_over(earlier.ballot),
                 None => view.ledger.clone(),
@@ -66,7 +66,7 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
 }
 
 /// Returns the first reason to decline the bootstrap proposal, if any.
-fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
+fn reason_to_decline(view: &View, proposal: &Proposal) -> Option<No> {
     if !proposal.is_sound() {
         return Some(No::Malformed);
     }
@@ -79,8 +79,8 @@ fn obstacle(view: &View, proposal: &Proposal) -> Option<No> {
     state_conflict(view, proposal).or_else(|| config_conflict(view, proposal))
 }
 
-/// Returns a reason to decline based on the persisted state: this server is in a cluster, is bound
-/// to another proposal, or has already refused this proposal.
+/// Returns a reason to decline a bootstrap proposal, based on the state on disk: this server is in
+/// a cluster, takes part in another proposal, or has already refused this one.
 fn state_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     match view.ledger.seat() {
         Seat::Blank => None,
@@ -105,7 +105,7 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     }
     let expectation = view.own.expectation;
     let agrees = match expectation {
-        told if !told.is_set() => true,
+        setting if !setting.is_set() => true,
         Expectation::Servers(expect) => usize::try_from(expect) == Ok(proposal.members.len()),
         Expectation::Nothing | Expectation::Alone => false,
     };
@@ -125,9 +125,9 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     (!view.ledger.has_room(proposal.ballot.proposer, true)).then_some(No::Full)
 }
 
-/// Whether the gossip member list contains the proposer, with a matching raft id. Without this
-/// check, a promise could bind this server to a proposer that does not exist. A real proposer
-/// retries, and succeeds once gossip has caught up.
+/// Whether the server that proposes the new cluster is in the gossip member list, with the same
+/// raft id. Without this check, a forged request could leave this server waiting for a proposer
+/// that does not exist. A real proposer retries, and succeeds once gossip has caught up.
 fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
     proposal
         .proposer()
@@ -165,17 +165,18 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
 }
 
 /// Whether this server may abort a bootstrap proposal by declaring that it will never support it.
-/// The server must be a proposed member other than the proposer. It must also still have its
-/// [`Ledger`], and its raft node must not have committed a new cluster's first entry.
+/// Only the proposed voters other than the proposer may. A server that has lost its [`Ledger`] may
+/// not, because it may have forgotten a promise. Nor may one whose raft node has just committed a
+/// new cluster's first entry.
 fn may_abort(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
-    let has_founded =
+    let has_committed =
         matches!(view.ledger.seat(), Seat::Founding(_)) && view.own.raft == Raft::Committed;
     proposal.is_sound()
         && proposal.has(own)
         && proposal.ballot.proposer != own
         && !view.is_lost()
-        && !has_founded
+        && !has_committed
 }
 
 /// Handles `Over`: releases this server from an aborted bootstrap proposal, unless raft has already

@@ -1,12 +1,13 @@
 //! Resolves a stalled bootstrap proposal that this server is *bound* to (has made or promised to
 //! support), so that no promise blocks forever. Implements [rule 9](crate::docs::one_cluster).
 //!
-//! A proposal commits only if a quorum of its members accept its raft messages. When the proposer
-//! stops responding, a member may *refuse* the proposal: it then rejects those messages unless the
-//! proposal commits elsewhere. Once the refusals leave no quorum (two of three members, for
-//! example), the proposal can never commit, whichever servers return later. Conversely, once a
-//! quorum has accepted raft messages, there can never be enough refusals, and members may withdraw
-//! theirs.
+//! The proposed cluster can commit its first entry only if a quorum of its members (the initial
+//! voters) accept its raft messages. When the proposer stops responding, a member may *refuse* the
+//! proposal: it rejects those messages unless the cluster commits without it.
+//!
+//! If so many members refuse that no quorum is left (two of three, for example), the cluster can
+//! never commit, whichever servers return later. If instead a quorum has accepted raft messages,
+//! too few members remain to stop the cluster, so they may withdraw their refusals.
 //!
 //! A single member that has not promised and never will also aborts the proposal, because raft is
 //! initialised only after every member has promised.
@@ -21,7 +22,7 @@ type Rule = fn(&Case<'_>) -> Option<Decision>;
 /// Returns the next step for a server that has made or promised an unresolved bootstrap proposal,
 /// and `None` for any other server.
 pub(super) fn decide(view: &View) -> Option<Decision> {
-    let (proposal, is_promise, has_refused) = match view.ledger.seat() {
+    let (proposal, has_only_promised, has_refused) = match view.ledger.seat() {
         Seat::Promised { proposal, refused } => (proposal, true, *refused),
         Seat::Founding(proposal) => (proposal, false, false),
         Seat::Preparing(proposal) => {
@@ -32,7 +33,7 @@ pub(super) fn decide(view: &View) -> Option<Decision> {
     let case = Case {
         view,
         proposal,
-        is_promise,
+        has_only_promised,
         has_refused,
     };
     let rules: [Rule; 6] = [committed, dead, withdraw_refusal, join, ask, refuse];
@@ -46,14 +47,14 @@ struct Case<'a> {
     proposal: &'a Proposal,
     /// True if this server has promised to support the proposed cluster but has not started raft
     /// for it.
-    is_promise: bool,
+    has_only_promised: bool,
     has_refused: bool,
 }
 
 /// Raft has committed on this server, so the bootstrap is complete.
 fn committed(case: &Case<'_>) -> Option<Decision> {
     let cluster = case.proposal.cluster;
-    (!case.is_promise && case.view.own.raft == Raft::Committed).then(|| Decision::Write {
+    (!case.has_only_promised && case.view.own.raft == Raft::Committed).then(|| Decision::Write {
         ledger: case.view.ledger.with_cluster(cluster),
         change: Change::Committed(cluster),
     })
@@ -77,8 +78,8 @@ fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     if !case.has_refused {
         return None;
     }
-    let founding = case.founding();
-    let is_quorum = founding >= case.proposal.quorum();
+    let started_raft = case.started_raft();
+    let is_quorum = started_raft >= case.proposal.quorum();
     (is_quorum || case.has_committed()).then(|| Decision::Write {
         ledger: case.view.ledger.with_refusal(false),
         change: Change::Lifted(case.proposal.cluster),
@@ -87,11 +88,13 @@ fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
 
 /// If the proposed cluster formed without this server, joins it like any existing cluster.
 fn join(case: &Case<'_>) -> Option<Decision> {
-    (case.is_promise && case.has_committed()).then_some(Decision::Join(case.proposal.cluster))
+    (case.has_only_promised && case.has_committed())
+        .then_some(Decision::Join(case.proposal.cluster))
 }
 
-/// Queries the other members for the bootstrap proposal's status, but only once the proposal is
-/// overdue. A query that reached a member before the proposer's `Prepare` would abort the proposal.
+/// Asks the other proposed voters what became of a bootstrap proposal, once it is overdue. Asking
+/// sooner could abort a healthy proposal: a server that is asked before it has received `Prepare`
+/// records that it will never support the proposal.
 fn ask(case: &Case<'_>) -> Option<Decision> {
     if !case.view.is_overdue {
         return Some(Decision::Wait(in_progress(case.proposal)));
@@ -107,12 +110,12 @@ fn ask(case: &Case<'_>) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// Refuses the proposal if the proposer does not respond and this member has not started raft for
-/// it. Does not apply if another member has started raft, because that member can complete the
-/// bootstrap.
+/// Withdraws this server's support from a bootstrap proposal whose proposer does not respond.
+/// Applies only if no proposed voter is known to have started raft, because such a server could
+/// still complete the bootstrap.
 fn refuse(case: &Case<'_>) -> Option<Decision> {
     let is_member = case.proposal.has(case.own());
-    let may = case.is_promise && is_member && !case.has_refused && case.founding() == 0;
+    let may = case.has_only_promised && is_member && !case.has_refused && case.started_raft() == 0;
     (may && case.is_proposer_silent()).then(|| Decision::Write {
         ledger: case.view.ledger.with_refusal(true),
         change: Change::Refused(case.proposal.cluster),
@@ -138,20 +141,20 @@ impl Case<'_> {
             .count()
     }
 
-    /// How many other members have started raft for the bootstrap proposal. The proposer always
-    /// starts first, so it is counted as soon as any member has started, even if it does not
-    /// respond.
-    fn founding(&self) -> usize {
+    /// How many of the other proposed voters have started raft for the new cluster. The proposer
+    /// always starts first. So if any voter has started, the proposer is counted too, even if it
+    /// does not respond.
+    fn started_raft(&self) -> usize {
         let proposer = self.proposal.ballot.proposer;
-        let told = self
+        let started = self
             .others()
             .filter(|(member, fate)| {
                 *fate == Some(Some(Fate::Founding)) && member.raft_id != proposer
             })
             .count();
-        let is_founded =
-            told > 0 || self.view.fates.get(&proposer).copied().flatten() == Some(Fate::Founding);
-        told + usize::from(is_founded && proposer != self.own())
+        let has_proposer_started = started > 0
+            || self.view.fates.get(&proposer).copied().flatten() == Some(Fate::Founding);
+        started + usize::from(has_proposer_started && proposer != self.own())
     }
 
     fn has_committed(&self) -> bool {

@@ -1,9 +1,9 @@
 //! Decides a server's next bootstrap step from everything it knows.
 //!
 //! The [rules](crate::docs::one_cluster) are tried in order, and the first that applies wins. The
-//! decision depends only on the view, so it can be made at any time and repeatedly. Rules 2 to 5
-//! all mean "wait", so any order of them is safe; the most informative reason comes first. Rule 9
-//! is in `bound`.
+//! decision depends only on the `View`, so it can be repeated at any time. Rules 2 to 5 all mean
+//! "wait", so any order of them is safe; the most informative comes first. The `bound` module
+//! handles stalled bootstrap attempts (rule 9).
 
 use std::collections::BTreeSet;
 
@@ -108,16 +108,16 @@ pub fn decide(view: &View) -> Decision {
         .unwrap_or_else(|| propose(view))
 }
 
-/// A server that has raft data but no [`Ledger`] may already be in a cluster, so it never
-/// bootstraps.
+/// Blocks the bootstrap if this server has raft data but has lost its bootstrap state (the
+/// [`Ledger`]). It may already belong to a cluster.
 fn lost(view: &View) -> Option<Decision> {
     view.is_lost()
         .then_some(Decision::Wait(Waiting::LedgerLost))
 }
 
-/// Rule 1 of `src/docs/one-cluster.md`: records on disk that a cluster exists, once one of its own
-/// members has reported it. A report from a non-member is not persisted and counts only while it is
-/// current, because a persisted report could never be withdrawn.
+/// Records on disk that a cluster exists, so that this server never bootstraps a second one (rule 1
+/// of `src/docs/one-cluster.md`). The record is permanent, so it requires a report from one of that
+/// cluster's own members. A second-hand report counts only while it is current.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -137,8 +137,8 @@ fn resume(view: &View) -> Option<Decision> {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
         Seat::Wiping(proposal) => Some(Decision::Wipe(proposal.cluster)),
         Seat::Founding(proposal) => {
-            let is_founder = proposal.ballot.proposer == view.own.server.raft_id;
-            (is_founder && view.own.raft == Raft::Pristine)
+            let is_proposer = proposal.ballot.proposer == view.own.server.raft_id;
+            (is_proposer && view.own.raft == Raft::Pristine)
                 .then(|| Decision::Initialize(proposal.clone()))
         }
         Seat::Blank | Seat::Preparing(_) | Seat::Promised { .. } => None,
@@ -208,8 +208,8 @@ fn silent(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Waits for a live proposer to finish instead of competing with it. The proposer's time limit
-/// bounds the wait.
+/// Waits while another live server is proposing a cluster, instead of competing with it. The wait
+/// ends at the latest when that proposal times out.
 fn in_progress(view: &View) -> Option<Decision> {
     view.alive().find_map(|peer| match peer.standing() {
         Some(Standing::Proposing(cluster)) => Some(Decision::Wait(Waiting::InProgress {
@@ -262,10 +262,10 @@ fn stand_by(view: &View) -> Option<Decision> {
     })
 }
 
-/// Drafts a proposal (rule 6 of `src/docs/one-cluster.md`, or rule 10 for `-bootstrap`). The
-/// members are the first `bootstrap_expect` servers from `candidates`, so servers with the same
-/// view choose the same members. Promises are requested from all servers that are
-/// [free to bootstrap](Standing::Blank), not only the members.
+/// Drafts a proposal for a new cluster (rule 6 of `src/docs/one-cluster.md`, or rule 10 for
+/// `-bootstrap`). The initial voters are the first `bootstrap_expect` servers from `candidates`, so
+/// servers with the same view choose the same voters. Every server that is [free to
+/// bootstrap](Standing::Blank) is asked to agree, even if it is not one of those voters.
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
         Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),

@@ -1,4 +1,5 @@
-//! The ledger: a server's durable record of its proposals, promises and cluster.
+//! The ledger: a server's bootstrap state on disk. It records which cluster the server has
+//! proposed, promised to support, or joined.
 //!
 //! Defines the state transitions of [rules 6 to 9](crate::docs::one_cluster) without validating
 //! them. The callers (`decide`, `answer`, `tally` and `admission`) decide whether a transition is
@@ -16,21 +17,21 @@ use super::{Ballot, Proposal, Server, Standing};
 /// so a small limit is enough.
 const KNOWN_CLUSTERS_MAX: usize = 8;
 
-/// Maximum number of proposers whose last finished round is recorded. Keeps a peer that forges
-/// proposer ids from filling the disk.
+/// Maximum number of servers whose aborted bootstrap attempts are recorded. Keeps a peer that
+/// forges server ids from filling the disk.
 const PROPOSERS_MAX: usize = 1024;
 
-/// Once the ledger holds this many proposers, it records new ones only if they are in the gossip
-/// member list. Forged proposer ids therefore cause a bounded number of writes and cannot crowd out
-/// real proposers. The value is far above the number of real proposers that ever disappear from a
+/// A lower limit than `PROPOSERS_MAX`, for proposing servers that are not in the gossip member
+/// list. Their ids may be forged, so they must not cause unlimited disk writes or crowd out real
+/// servers. The value is far above the number of real proposers that ever disappear from a
 /// deployment.
 const UNKNOWN_PROPOSERS_MAX: usize = 64;
 
 /// A server's persistent bootstrap state. The agent writes it atomically and syncs it before acting
 /// on it.
 ///
-/// The ledger belongs to one raft id. A server that loses its ledger needs a new raft id, or it
-/// could break a promise that it has forgotten.
+/// A server that loses this state needs a new raft id. Otherwise it could forget that it promised
+/// to support one new cluster, and support a second one under the same id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Ledger {
     form: Form,
@@ -122,8 +123,8 @@ impl Ledger {
         }
     }
 
-    /// Whether the bootstrap proposal with this ballot is known to be aborted, which implies that
-    /// the proposer's earlier rounds are too.
+    /// Whether the bootstrap attempt identified by `ballot` is known to be aborted. It is if this
+    /// round, or a later round of the same proposer, was recorded as aborted.
     pub fn is_over(&self, ballot: Ballot) -> bool {
         self.over
             .get(&ballot.proposer)
@@ -175,9 +176,11 @@ impl Ledger {
     }
 
     /// Moves this server and its data to a new, committed cluster, when an operator recovers from a
-    /// lost majority. The caller also rewrites raft's configuration, and must check that the old
-    /// cluster had committed. Returns `None` if raft has not started on this server: with only a
-    /// promise, there is no data to recover.
+    /// lost quorum. Returns `None` if raft never started on this server, as there is no data to
+    /// recover.
+    ///
+    /// The caller must check that the old cluster had committed an entry, and must rewrite raft's
+    /// configuration.
     pub fn recovered(&self, cluster: ClusterId) -> Option<Self> {
         self.raft_cluster()
             .map(|_former| self.with_cluster(cluster))
@@ -187,8 +190,8 @@ impl Ledger {
     /// second one (rule 1 of `src/docs/one-cluster.md`). Returns `None` if the cluster is already
     /// recorded or the list is full.
     pub fn with_heard(&self, cluster: ClusterId) -> Option<Self> {
-        let is_news = self.heard.len() < KNOWN_CLUSTERS_MAX && !self.heard.contains(&cluster);
-        if !is_news || self.cluster().is_some() {
+        let is_new = self.heard.len() < KNOWN_CLUSTERS_MAX && !self.heard.contains(&cluster);
+        if !is_new || self.cluster().is_some() {
             return None;
         }
         let mut next = self.clone();
@@ -268,15 +271,15 @@ impl Ledger {
         next
     }
 
-    /// Whether the ledger has room to record this proposer's aborted rounds. The size limit is
-    /// higher if the proposer is in the gossip member list (`is_known`).
+    /// Whether there is room to record an aborted bootstrap attempt by `proposer`. The limit is
+    /// higher if that server is in the gossip member list (`is_known`).
     pub(super) fn has_room(&self, proposer: RaftId, is_known: bool) -> bool {
-        let most = if is_known {
+        let limit = if is_known {
             PROPOSERS_MAX
         } else {
             UNKNOWN_PROPOSERS_MAX
         };
-        self.over.len() < most || self.over.contains_key(&proposer)
+        self.over.len() < limit || self.over.contains_key(&proposer)
     }
 
     fn with_seat(&self, seat: Seat) -> Self {

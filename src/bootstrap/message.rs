@@ -31,8 +31,8 @@ pub enum Message {
 pub enum Standing {
     /// The server is in no cluster, is not taking part in any proposal, and knows of no cluster.
     Blank,
-    /// The server is collecting promises for this cluster. The proposal succeeds or is aborted
-    /// within the proposer's timeout.
+    /// The server is asking the others to agree to bootstrap this cluster. The attempt succeeds or
+    /// is aborted within that server's timeout.
     Proposing(ClusterId),
     /// The server has promised to support the attempt to bootstrap this cluster.
     Promised(ClusterId),
@@ -83,7 +83,8 @@ pub enum Says {
     Noted,
     /// The response to `AskAbout`.
     Fate(Fate),
-    /// The server accepts a `Prepare`, and its promise is on disk.
+    /// The server accepts a `Prepare`. It has recorded on disk that it supports this proposed
+    /// cluster and no other.
     Yes {
         /// The cluster id of the accepted proposal.
         cluster: ClusterId,

@@ -55,16 +55,16 @@
 //!
 //! # Why at most one cluster forms
 //!
-//! - A server promises one proposal at a time, and a proposal needs more than half of all servers
-//!   that may exist, by the highest count that any consenting server reports. Two such majorities
-//!   share a server ([`Tally`]; rules 5, 7 and 8).
-//! - That server can promise the second proposal only once the first is over, and it is over only
-//!   if it can never commit ([`Fate::Dead`]): its proposer aborted it before initialising raft, or
-//!   one member never promised and never will, or so many members refuse that no quorum is left
-//!   (rule 9).
-//! - A refusal is binding: the member rejects raft messages ([`admit`]) until the proposal has
-//!   committed elsewhere, which is impossible once refusals leave no quorum.
-//! - `initialize` is called on one server, with the set that was promised
+//! - A server supports only one proposal at a time. A proposal needs the support of more than half
+//!   of all servers that may exist. If its supporters disagree on how many may exist, the highest
+//!   count is used. Two such majorities share a server ([`Tally`]; rules 5, 7 and 8).
+//! - The shared server supports the second proposal only if the first can never commit
+//!   ([`Fate::Dead`]; rule 9). That is certain in three cases: the proposer aborted it before
+//!   initialising raft; one member never promised and never will; or so many members refuse it that
+//!   no quorum is left.
+//! - A member that refuses a proposal rejects its raft messages ([`admit`]), unless the cluster
+//!   commits without that member. Once too few members are left for a quorum, that cannot happen.
+//! - Only the proposer calls raft's `initialize`, with exactly the voters that the others agreed to
 //!   ([`Decision::Initialize`]).
 //! - A server that is in a cluster, or knows of one, neither promises nor proposes (rule 1), and a
 //!   server that does not respond never counts as blank (rule 4).

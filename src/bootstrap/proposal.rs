@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{ClusterId, NodeId, NodeName, RaftId};
 
-/// Maximum number of members in a proposal. Real clusters have at most about nine voters; the limit
-/// keeps a peer from making this server store an arbitrarily long list.
+/// Maximum number of initial voters in a proposed cluster. Real clusters have at most about nine;
+/// the limit keeps a peer from making this server store an arbitrarily long list.
 pub const MEMBERS_MAX: usize = 64;
 
 /// A server's ids and address.
@@ -27,15 +27,15 @@ pub struct Server {
     pub rpc_addr: SocketAddr,
 }
 
-/// Identifies a proposal by its proposer and round number.
+/// Identifies one bootstrap attempt, by the server that proposed it and a round number.
 ///
-/// A proposer begins round `r + 1` only after round `r` is over, so one number per proposer
-/// identifies all its finished proposals, and the ledger stays small.
+/// A server begins round `r + 1` only after round `r` was aborted. Its peers therefore need to
+/// store only the highest aborted round, instead of a list of all failed attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// The proposer's raft id.
     pub proposer: RaftId,
-    /// Counts the proposer's proposals from 1.
+    /// 1 for the proposer's first bootstrap attempt, 2 for its second, and so on.
     pub round: u64,
 }
 
@@ -53,40 +53,41 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Whether the proposal is well formed: 1 to [`MEMBERS_MAX`] members in ascending order of node
-    /// id, no raft node twice, the proposer among them, the round not zero.
+    /// Whether the proposal is well formed. It must have 1 to [`MEMBERS_MAX`] members, sorted by
+    /// node id and with distinct raft ids. The proposer must be one of them, and the round must not
+    /// be zero.
     pub fn is_sound(&self) -> bool {
         let ascending = self
             .members
             .iter()
             .zip(self.members.iter().skip(1))
             .all(|(a, b)| a.node_id < b.node_id);
-        let disks: BTreeSet<RaftId> = self.members.iter().map(|m| m.raft_id).collect();
+        let raft_ids: BTreeSet<RaftId> = self.members.iter().map(|m| m.raft_id).collect();
         ascending
-            && disks.len() == self.members.len()
+            && raft_ids.len() == self.members.len()
             && self.members.len() <= MEMBERS_MAX
-            && disks.contains(&self.ballot.proposer)
+            && raft_ids.contains(&self.ballot.proposer)
             && self.ballot.round > 0
     }
 
-    /// Whether a raft node is one of the members.
+    /// Whether the server is one of the proposed cluster's initial voters.
     pub fn has(&self, raft_id: RaftId) -> bool {
         self.members.iter().any(|m| m.raft_id == raft_id)
     }
 
-    /// The member that proposes.
+    /// The server that proposed the cluster; `None` if the proposal is malformed.
     pub fn proposer(&self) -> Option<&Server> {
         self.members
             .iter()
             .find(|m| m.raft_id == self.ballot.proposer)
     }
 
-    /// All members except `besides`.
+    /// The proposed cluster's initial voters, except `besides`.
     pub fn others(&self, besides: RaftId) -> impl Iterator<Item = &Server> {
         self.members.iter().filter(move |m| m.raft_id != besides)
     }
 
-    /// How many members make a majority.
+    /// How many of the proposed cluster's initial voters make a majority.
     pub const fn quorum(&self) -> usize {
         self.members.len() / 2 + 1
     }

@@ -1,4 +1,5 @@
-//! The proposer's side: counts promises and decides when the cluster may be created.
+//! Counts the responses to this server's proposal for a new cluster, and decides when the cluster
+//! may be created.
 //!
 //! Implements [rules 6 and 8](crate::docs::one_cluster). A tally is held only in memory, so a
 //! restart aborts the proposal (`Ledger::restarted`). The driver keeps the time and calls
@@ -16,7 +17,8 @@ use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat
 pub struct Tally {
     proposal: Proposal,
     asked: Vec<Server>,
-    /// The servers that promised, each with its count of the servers that may exist.
+    /// The servers that agreed to the proposal. The value is how many servers each of them thinks
+    /// may exist.
     yes: BTreeMap<RaftId, u64>,
     no: BTreeMap<RaftId, No>,
 }
@@ -169,16 +171,16 @@ impl Tally {
         if declined.is_some() {
             return declined;
         }
-        let hoped = self.consent().saturating_add(length(self.silent().count()));
+        let best_case = self.consent().saturating_add(length(self.silent().count()));
         let electorate = self.electorate(view);
-        (!view.is_enough(hoped, electorate)).then(|| Aborted::TooFew {
+        (!view.is_enough(best_case, electorate)).then(|| Aborted::TooFew {
             yes: self.consent(),
             electorate,
         })
     }
 
-    /// Rule 8 of `src/docs/one-cluster.md`: whether every member, and enough of the servers that
-    /// may exist, have promised.
+    /// Whether the cluster may be created: all its initial voters have agreed, and so have enough
+    /// of the servers that may exist (rule 8 of `src/docs/one-cluster.md`).
     fn is_enough(&self, view: &View) -> bool {
         let own = view.own.server.raft_id;
         let all_members = self
@@ -188,15 +190,18 @@ impl Tally {
         all_members && view.is_enough(self.consent(), self.electorate(view))
     }
 
-    /// Counts the proposer and every server that promised and has not also declined.
+    /// How many servers support the proposal, including this one. A server that sent both `Yes` and
+    /// `No` is not counted.
     fn consent(&self) -> u64 {
         let yes = self.yes.keys().filter(|from| !self.no.contains_key(from));
         length(yes.count()).saturating_add(1)
     }
 
-    /// How many servers may exist: the highest count among the consenting servers, so that a
-    /// proposer with a partial view cannot overrule better-informed servers. With [`Safety::Open`]
-    /// or `-bootstrap`, only this server's count is used (rules 5 and 10 of
+    /// How many servers may exist. Each server that agrees to the bootstrap reports its own count,
+    /// and the highest is used. Otherwise a proposer that sees few servers could mistake them for a
+    /// majority.
+    ///
+    /// With [`Safety::Open`] or `-bootstrap`, only this server's count is used (rules 5 and 10 of
     /// `src/docs/one-cluster.md`).
     fn electorate(&self, view: &View) -> u64 {
         let own = view.electorate();

@@ -34,9 +34,9 @@ pub struct View {
     /// missing from the member list, because this server is still waiting for its own join sources,
     /// or because one side refused the other.
     pub called: BTreeSet<ClusterId>,
-    /// The status that each member reported for this server's unresolved bootstrap proposal. A
-    /// member has no entry until it is queried, and `None` if it did not respond or responded with
-    /// another raft id. Empty if there is no unresolved proposal.
+    /// What the proposed voters replied when asked about this server's unresolved bootstrap
+    /// attempt. A voter has no entry until it is asked. The entry is `None` if it did not respond,
+    /// or responded with another raft id. Empty if no attempt is unresolved.
     pub fates: BTreeMap<RaftId, Option<Fate>>,
     /// Whether this server's bootstrap attempt has been unresolved for so long that its members
     /// should be queried for the outcome. The threshold exceeds a proposer's time limit (rule 9 of
@@ -125,9 +125,9 @@ pub enum Raft {
 }
 
 impl View {
-    /// The clusters known to exist, each with whether the report is first-hand. It is first-hand if
-    /// it came from one of the cluster's own members, through gossip or a response. That includes
-    /// earlier reports recorded in the [`Ledger`].
+    /// The clusters known to exist. The value is `true` if one of the cluster's own members
+    /// reported it, either now or earlier as recorded in the [`Ledger`]. It is `false` for all
+    /// other reports.
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -156,7 +156,7 @@ impl View {
         self.standing_by(&self.ledger)
     }
 
-    /// The state that this server would report with the given ledger.
+    /// The bootstrap state that this server will report once `ledger` is on disk.
     pub(super) fn standing_by(&self, ledger: &Ledger) -> Standing {
         match (ledger.standing(), self.called.first()) {
             (Standing::Blank, Some(cluster)) => Standing::Heard(*cluster),
@@ -214,8 +214,8 @@ impl View {
         length(1 + peers + unknown)
     }
 
-    /// Number of servers that could promise now: this server and those that report
-    /// [`Standing::Blank`].
+    /// How many servers could agree to a bootstrap now: this server, and those that report being in
+    /// no cluster or bootstrap attempt ([`Standing::Blank`]).
     pub(super) fn consent(&self) -> u64 {
         length(self.blank().count() + 1)
     }
@@ -230,10 +230,12 @@ impl View {
         }
     }
 
-    /// Whether a peer counts towards the servers that may exist. By default, a failed server that
-    /// last reported [`Standing::Blank`] does not count, so that a server that died early cannot
-    /// block the bootstrap. With [`Safety::Strict`] it counts, because it may only be partitioned.
-    /// A server that left counts only if it was taking part in a proposal.
+    /// Whether a peer is included in the total of which a bootstrap needs a majority.
+    ///
+    /// By default, a failed server is excluded if it last reported having no cluster
+    /// ([`Standing::Blank`]). Otherwise a server that died early could block the bootstrap.
+    /// [`Safety::Strict`] includes it, because it may only be partitioned. A server that left is
+    /// included only if it was taking part in a bootstrap attempt.
     pub(super) fn counts(&self, peer: &Peer) -> bool {
         match peer.status {
             MemberStatus::Alive => true,

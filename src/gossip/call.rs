@@ -16,7 +16,7 @@ pub(crate) enum Call {
     CheckSuspect(Identity),
     /// A push/pull with a member at the address that it had before this agent restarted. Checks
     /// whether the member still runs there before its new address is accepted.
-    CheckHome(SocketAddr, NodeId),
+    CheckOldAddress(SocketAddr, NodeId),
 }
 
 /// The agent at the other end of a push/pull.

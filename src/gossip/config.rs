@@ -9,7 +9,7 @@ use super::keys::Keys;
 use crate::host::Host;
 use crate::types::{Announcement, NodeId};
 
-/// The interval of periodic work.
+/// How often gossip runs its periodic work, such as removing expired members.
 pub(super) const TICK: Duration = Duration::from_secs(1);
 
 /// The configuration for starting gossip.
@@ -58,9 +58,9 @@ pub struct Tuning {
     /// `probe_period`. Default 500 ms (memberlist's `ProbeTimeout`).
     pub probe_timeout: Duration,
     /// How long a member whose host is unreachable stays suspected before it is declared failed.
-    /// The timeout is longer in clusters of over 64 members, and also while this agent is
-    /// overloaded. Default 2 s: half of memberlist's, because the suspect is also pinged and
-    /// checked over TCP.
+    /// The timeout is longer in large clusters (128 members or more), and while this agent is
+    /// overloaded. Default 2 s. Half of memberlist's timeout is enough, because the suspect is also
+    /// pinged and checked over TCP.
     pub suspicion: Duration,
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,

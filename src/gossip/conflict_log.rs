@@ -50,14 +50,14 @@ impl ConflictLog {
         };
         self.has_new |= known.is_none();
         if conflict.is_named() || !seen.conflict.is_named() {
-            let told = seen.conflict.refused_by;
+            let refused_by = seen.conflict.refused_by;
             seen.conflict = conflict;
             // Keep `RefusedBy::Other`, which proves that the conflicting agent is alive, even if a
             // third member refuses this agent later.
-            if told == Some(RefusedBy::Other) {
-                seen.conflict.refused_by = told;
+            if refused_by == Some(RefusedBy::Other) {
+                seen.conflict.refused_by = refused_by;
             }
-            if seen.conflict.refused_by != told {
+            if seen.conflict.refused_by != refused_by {
                 seen.first_seen = now;
                 self.has_new = true;
             }
@@ -122,14 +122,14 @@ mod tests {
     fn first_seen_is_reset_when_the_other_party_confirms_a_conflict() {
         let mut log = ConflictLog::default();
         let start = Instant::now();
-        let told = |by| Conflict {
+        let refused_by = |by| Conflict {
             refused_by: Some(by),
             ..conflict(ConflictKind::NodeId, true)
         };
         let later = start + Duration::from_secs(9);
-        log.note(told(RefusedBy::Third), start);
-        log.note(told(RefusedBy::Other), later);
-        log.note(told(RefusedBy::Third), later + Duration::from_secs(1));
+        log.note(refused_by(RefusedBy::Third), start);
+        log.note(refused_by(RefusedBy::Other), later);
+        log.note(refused_by(RefusedBy::Third), later + Duration::from_secs(1));
         assert_eq!(log.list()[0].first_seen, later);
     }
 
@@ -137,17 +137,17 @@ mod tests {
     fn a_refusal_by_the_other_party_is_shown_at_once_and_kept() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
-        let told = |by| Conflict {
+        let refused_by = |by| Conflict {
             refused_by: Some(by),
             ..conflict(ConflictKind::NodeId, true)
         };
         for by in [RefusedBy::Third, RefusedBy::Other, RefusedBy::Third] {
-            log.note(told(by), now);
+            log.note(refused_by(by), now);
             if by == RefusedBy::Other {
                 assert!(log.publish(now).is_some());
             }
         }
-        assert_eq!(log.list()[0].conflict, told(RefusedBy::Other));
+        assert_eq!(log.list()[0].conflict, refused_by(RefusedBy::Other));
     }
 
     #[test]

@@ -103,7 +103,9 @@ impl Gossip {
             .detector
             .coordinates
             .take_if(|_| options.disable_coordinates);
-        machine.with_table(Instant::now(), |it| it.claims.remember_homes(&config.homes));
+        machine.with_table(Instant::now(), |it| {
+            it.claims.remember_old_addresses(&config.homes);
+        });
         if config.is_reserved {
             machine.admission.start_deferring();
         }
@@ -199,15 +201,15 @@ impl Gossip {
     /// # Cancel safety
     /// If cancelled midway, other members see this agent as leaving, and as left once it stops.
     pub async fn leave(&self) {
-        let LeavePlan { witness, wait } = self.driver.step(Machine::begin_leave);
+        let LeavePlan { notify, wait } = self.driver.step(Machine::begin_leave);
         let until = Instant::now() + wait;
-        if let Some(witness) = witness {
-            let told = exchange(&self.driver, witness, None, LEAVE_NOTIFY_TIMEOUT).await;
-            debug!(addr = %witness, is_told = told.is_ok(), "notified a member of the leave");
+        if let Some(notify) = notify {
+            let told = exchange(&self.driver, notify, None, LEAVE_NOTIFY_TIMEOUT).await;
+            debug!(addr = %notify, is_told = told.is_ok(), "notified a member of the leave");
         }
         sleep_until(until).await;
         self.driver.step(Machine::finish_leave);
-        if witness.is_some() {
+        if notify.is_some() {
             sleep(LEAVE_REPEAT_DELAY).await;
             self.driver.step(Machine::finish_leave);
         }

@@ -14,7 +14,7 @@ use crate::types::{Announcement, NodeId};
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub(crate) struct Life {
-    /// Identifies one run of the agent process; copied from its announcement.
+    /// The start time of the agent process, as in its announcement. Increases with each restart.
     pub(crate) generation: u64,
     /// How many times the process has rejoined after being declared down.
     pub(crate) renewal: u32,

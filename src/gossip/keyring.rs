@@ -83,10 +83,12 @@ impl Keyring {
         Ok(self.managed.clone().or(Some(keys)))
     }
 
-    /// Applies an edit of the configured keys to the stored keys (`managed`). Two kinds of edit are
-    /// supported: making an installed key primary, and removing keys. Either may be part of a key
-    /// rotation, during which discarding the stored keys could isolate this agent. Returns `None`
-    /// for any other edit, including one that does both.
+    /// Applies an edit of the configured keys to the keys that `quorate keyring` stored
+    /// (`managed`). Simply replacing the stored keys in the middle of a key rotation could isolate
+    /// this agent.
+    ///
+    /// The edit may either make an installed key primary or remove keys. Returns `None` for any
+    /// other edit, including one that does both.
     fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
         if configured.get(1..) == self.configured.get(1..) {
             return managed.changed(&KeyChange::Use(keys.own().clone())).ok();

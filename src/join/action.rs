@@ -46,8 +46,9 @@ pub enum Action {
     GiveUp(Outcome),
 }
 
-/// Matches an event to the action that caused it. A token identifies either one attempt to join
-/// through a source, including the backoff after it, or one timer for the periodic refresh.
+/// A correlation id, which matches an event to the action that caused it. Each attempt to join
+/// through a source has its own token, and the backoff after the attempt reuses it. Each timer for
+/// the periodic refresh also has its own.
 ///
 /// The engine awaits at most one token per source and one for the refresh. It ignores events with
 /// any other token or of an unexpected kind, so the driver never needs to cancel anything.

@@ -12,9 +12,9 @@ use super::{Policy, Retry, Window};
 /// come up within a fraction of a second.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
-/// Maximum delay before a server that is waiting to bootstrap repeats a successful lookup of its
-/// peers. A cluster should have a leader within 5 s of a join source listing its last server, and
-/// the bootstrap itself needs part of that time.
+/// Maximum delay between successful lookups while a server is waiting to bootstrap. The goal is to
+/// have a leader within 5 s after the last server becomes discoverable. This delay leaves 2 s for
+/// the bootstrap itself.
 const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Maximum number of fast retries (lookups repeated quickly while waiting to bootstrap) per join
@@ -48,9 +48,9 @@ pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Wind
     }
 }
 
-/// Like [`after_attempt`], for when `retry_max` limits the attempts. Once the backoff has grown to
-/// `policy.interval` there is no jitter, so that N attempts last N intervals. The jitter of the
-/// earlier attempts has already spread the agents out.
+/// Like [`after_attempt`], for when `retry_max` limits the attempts. Jitter shortens the delays, so
+/// the agent would give up sooner than configured. It is therefore turned off once the backoff
+/// reaches `policy.interval`. By then, the earlier attempts have spread the agents out.
 pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let window = after_attempt(policy, attempt, retry);
     let is_grown = window.to.saturating_sub(window.from) >= policy.interval;

@@ -1,8 +1,9 @@
 //! The addresses that the join sources have listed so far. The
 //! [bootstrap](crate::docs::one_cluster) uses this to count the servers that may exist.
 //!
-//! When in doubt it overcounts: a failed lookup removes no address, and a partial result adds to
-//! the last complete result instead of replacing it.
+//! Counting too few servers could create a second cluster, so this module errs towards too many. A
+//! failed lookup removes no address. A partial result adds to the last complete result instead of
+//! replacing it.
 
 use std::collections::BTreeSet;
 

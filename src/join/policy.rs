@@ -6,8 +6,9 @@ use std::time::Duration;
 use super::backoff;
 
 /// Maximum backoff for a server that already belongs to a cluster. If all server addresses change,
-/// the cluster then has a leader again within 15 s of a source listing the new addresses. A few
-/// servers polling at this rate are a small load for any API.
+/// there is no leader until the servers find each other again. This limit restores a leader within
+/// 15 s after a join source lists the new addresses. A few servers polling at this rate are a small
+/// load for any API.
 const MEMBER_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// How often and for how long the engine retries.
@@ -41,9 +42,9 @@ impl Default for Policy {
 impl Policy {
     /// The policy for `retry_interval` and `retry_max`, with the meaning they have in Consul.
     ///
-    /// In Consul, the `retry_max` attempts are `interval` apart. Here the first attempts come
-    /// faster while the backoff grows, so they are added to the limit. The agent thus never gives
-    /// up sooner than configured.
+    /// Consul waits `interval` between attempts, so it gives up after `retry_max` intervals. Here
+    /// the first few delays are shorter. Those attempts are granted on top of `retry_max`, so that
+    /// the agent does not give up sooner than Consul would.
     pub fn configured(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
         let retry_max = retry_max.map(|max| max.saturating_add(backoff::quick_attempts(interval)));
         Self {
@@ -53,7 +54,7 @@ impl Policy {
         }
     }
 
-    /// Sets [`Self::founds`].
+    /// Sets whether this agent is a server that is waiting to bootstrap ([`Self::founds`]).
     #[must_use]
     pub const fn founding(self, founds: bool) -> Self {
         Self { founds, ..self }

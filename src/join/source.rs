@@ -149,12 +149,13 @@ impl Source {
         }
     }
 
-    /// The token of the source's last attempt.
+    /// The correlation id of the join source's last attempt.
     pub(super) const fn token(&self) -> Token {
         self.token
     }
 
-    /// Starts an attempt with a new token.
+    /// Starts an attempt under a new correlation id, so that late results of earlier attempts are
+    /// ignored.
     #[must_use]
     pub(super) const fn resolve(&mut self, attempt: u32) -> Action {
         self.token = self.token.next();

@@ -32,18 +32,18 @@ pub struct Loose {
     within: String,
 }
 
-type Taken<T> = Result<T, LooseError>;
+type Parsed<T> = Result<T, LooseError>;
 
 impl Loose {
     /// Wraps an object; `null` counts as an empty object.
     ///
     /// # Errors
     /// The value is not an object.
-    pub fn new(value: Value) -> Taken<Self> {
+    pub fn new(value: Value) -> Parsed<Self> {
         Self::within(value, String::new())
     }
 
-    fn within(value: Value, within: String) -> Taken<Self> {
+    fn within(value: Value, within: String) -> Parsed<Self> {
         match value {
             Value::Object(fields) => Ok(Self { fields, within }),
             Value::Null => Ok(Self {
@@ -81,7 +81,7 @@ impl Loose {
     ///
     /// # Errors
     /// The field is a list or an object.
-    pub fn text(&mut self, name: &str) -> Taken<String> {
+    pub fn text(&mut self, name: &str) -> Parsed<String> {
         let value = self.take(name).unwrap_or_default();
         text(value).map_err(|value| wrong(&self.path(name), "a string", &value))
     }
@@ -90,7 +90,7 @@ impl Loose {
     ///
     /// # Errors
     /// The value cannot be read as a boolean.
-    pub fn flag(&mut self, name: &str) -> Taken<bool> {
+    pub fn flag(&mut self, name: &str) -> Parsed<bool> {
         let value = self.take(name).unwrap_or(Value::Bool(false));
         let flag = match &value {
             Value::Bool(flag) => Some(*flag),
@@ -106,7 +106,7 @@ impl Loose {
     ///
     /// # Errors
     /// The value is not an integer, or does not fit `T`.
-    pub fn number<T: TryFrom<i64>>(&mut self, name: &str) -> Taken<Option<T>> {
+    pub fn number<T: TryFrom<i64>>(&mut self, name: &str) -> Parsed<Option<T>> {
         let Some(value) = self.take(name) else {
             return Ok(None);
         };
@@ -128,7 +128,7 @@ impl Loose {
     ///
     /// # Errors
     /// The value is not a duration.
-    pub fn duration(&mut self, name: &str) -> Taken<Option<Duration>> {
+    pub fn duration(&mut self, name: &str) -> Parsed<Option<Duration>> {
         let Some(value) = self.take(name) else {
             return Ok(None);
         };
@@ -153,7 +153,7 @@ impl Loose {
     ///
     /// # Errors
     /// An element is a list or an object.
-    pub fn texts(&mut self, name: &str) -> Taken<Vec<String>> {
+    pub fn texts(&mut self, name: &str) -> Parsed<Vec<String>> {
         let values = self.values(name).into_iter();
         let all: Result<Vec<String>, Value> = values.map(text).collect();
         all.map_err(|value| wrong(&self.path(name), "a list of strings", &value))
@@ -163,7 +163,7 @@ impl Loose {
     ///
     /// # Errors
     /// The field is not an object, or one of its values is a list or an object.
-    pub fn map(&mut self, name: &str) -> Taken<BTreeMap<String, String>> {
+    pub fn map(&mut self, name: &str) -> Parsed<BTreeMap<String, String>> {
         let value = self.take(name).unwrap_or_default();
         let path = self.path(name);
         let expected = "an object of strings";
@@ -184,7 +184,7 @@ impl Loose {
     ///
     /// # Errors
     /// The value is not an object.
-    pub fn object(&mut self, name: &str) -> Taken<Option<Self>> {
+    pub fn object(&mut self, name: &str) -> Parsed<Option<Self>> {
         let within = self.path(name) + ".";
         let value = self.take(name);
         value.map(|value| Self::within(value, within)).transpose()
@@ -194,7 +194,7 @@ impl Loose {
     ///
     /// # Errors
     /// An element is not an object.
-    pub fn objects(&mut self, name: &str) -> Taken<Vec<Self>> {
+    pub fn objects(&mut self, name: &str) -> Parsed<Vec<Self>> {
         let within = self.path(name) + ".";
         let values = self.values(name).into_iter();
         values

@@ -8,13 +8,13 @@ const TOO_MANY_OPEN: [&str; 2] = ["(os error 23)", "(os error 24)"];
 
 /// Advice for a failed disk write, to append to a message that names the file and the error.
 #[must_use]
-pub fn remedy(refusal: &io::Error) -> &'static str {
-    let told = refusal.to_string();
-    if TOO_MANY_OPEN.iter().any(|end| told.contains(end)) {
+pub fn remedy(error: &io::Error) -> &'static str {
+    let message = error.to_string();
+    if TOO_MANY_OPEN.iter().any(|end| message.contains(end)) {
         return "check which clients hold connections to this agent, raise its limit of open files \
          (systemd: LimitNOFILE) and start it again";
     }
-    match refusal.kind() {
+    match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
             "free disk space and start the agent again"
         }
@@ -35,9 +35,9 @@ mod tests {
 
     #[test]
     fn who_has_too_many_files_open_is_not_sent_to_the_disk_even_if_only_the_words_are_left() {
-        let refusal = io::Error::from_raw_os_error(24);
-        let passed_on = io::Error::new(refusal.kind(), refusal.to_string());
-        for error in [refusal, passed_on] {
+        let error = io::Error::from_raw_os_error(24);
+        let passed_on = io::Error::new(error.kind(), error.to_string());
+        for error in [error, passed_on] {
             assert!(remedy(&error).contains("LimitNOFILE"), "{error}");
         }
         let full = io::Error::from_raw_os_error(28);

@@ -59,8 +59,8 @@ pub fn decide(facts: &Facts) -> Said {
     match facts.strangers.first() {
         // While waiting for more servers, also mention an agent that we refused. Only servers add
         // this note: a client relays a server's message, which already includes it.
-        Some(stranger) if facts.is_server && WAITS.contains(&said.reason) => {
-            words::with_note(said, &stranger.line)
+        Some(refused_agent) if facts.is_server && WAITS.contains(&said.reason) => {
+            words::with_note(said, &refused_agent.line)
         }
         _ => said,
     }
@@ -145,8 +145,8 @@ fn majority_has_another_key(facts: &Facts) -> bool {
         .filter_map(|refused| Some(refused.address.parse::<SocketAddr>().ok()?.ip()))
         .collect();
     let voters = facts.voters.iter();
-    let turned = voters.filter(|voter| !voter.is_alive && hosts.contains(&voter.ip));
-    turned.count() > facts.voters.len() / 2
+    let with_other_key = voters.filter(|voter| !voter.is_alive && hosts.contains(&voter.ip));
+    with_other_key.count() > facts.voters.len() / 2
 }
 
 /// Reports that the leader cannot reach this server's RPC port. If an incoming connection failed
@@ -214,15 +214,15 @@ fn join_refused(facts: &Facts) -> Option<Said> {
         });
     }
     let waits = waits?;
-    let stranger = facts
+    let refused_agent = facts
         .strangers
         .first()
         .filter(|_| refused_would_suffice(facts))?;
-    Some(words::with_note(stranger.clone(), &waits.line))
+    Some(words::with_note(refused_agent.clone(), &waits.line))
 }
 
-/// Whether this agent refused at least as many agents as it lacks servers for `bootstrap_expect`.
-/// If so, they may be the missing servers.
+/// Whether the agents that this agent refused could be the servers that `bootstrap_expect` is
+/// waiting for. For example, one server is missing and one agent was refused for its name.
 fn refused_would_suffice(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }
@@ -239,8 +239,8 @@ fn alone(facts: &Facts) -> Option<Said> {
         .as_ref()
         .is_some_and(|said| said.reason != Reason::FoundNotAsked);
     let may_report = |reason: Reason| {
-        let is_in_founding = matches!(reason, Reason::PeersUnreachable | Reason::NoSources);
-        !(has_bootstrap_reason && is_in_founding)
+        let is_covered = matches!(reason, Reason::PeersUnreachable | Reason::NoSources);
+        !(has_bootstrap_reason && is_covered)
     };
     if facts.sources.is_empty() {
         return may_report(Reason::NoSources).then(|| Said::plain(Reason::NoSources));

@@ -9,16 +9,16 @@
 //! The first rule that applies wins:
 //!
 //! 1. **Removed or leaving.** Nothing else matters then.
-//! 2. **Ready.** If this agent is working, a conflict with another agent is reported only by that
-//!    agent.
+//! 2. **Ready.** A working agent reports this even if it has refused another agent. The refused
+//!    agent reports the conflict.
 //! 3. **Others refuse this agent** (another cluster, or its id or name is taken) and it has no
 //!    other live member; then **two known clusters** while it is in neither. Both are certain, and
 //!    waiting does not fix them.
-//! 4. **In a cluster.** If there is a leader, the agent is catching up. Otherwise, in order: a TLS
-//!    mismatch on the server port, or a majority of the voters using another gossip key (they are
-//!    running, so the quorum is not lost); a leader that cannot reach this server's port; a lost
-//!    quorum; no leader. A minority with another key cannot be the cause, and is only mentioned in
-//!    a note.
+//! 4. **In a cluster.** If there is a leader, the agent is catching up. Otherwise the causes are
+//!    checked in this order: a TLS mismatch on the server port; most voters use another gossip key;
+//!    the leader cannot reach this server's port; the quorum is lost; no leader is known. Voters
+//!    with another key are still running, so they are not reported as a lost quorum. If they are a
+//!    minority, they are only mentioned in a note.
 //! 5. **A TLS mismatch on a server port**, which blocks everything after it. A mismatch on an
 //!    incoming connection is reported only if this agent is otherwise just waiting for others.
 //! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
@@ -28,9 +28,9 @@
 //!    informative than "a server is missing". Agents that this agent refused are the reason only if
 //!    they could be the missing servers; otherwise they are mentioned in a note.
 //! 8. **Why no agent was found**, while this one is alone or waits only for join sources. The most
-//!    actionable failure comes first. A source's first attempt gets a moment to finish; if it
-//!    hangs, it is named next to the other sources' failures. If known addresses are silent, the
-//!    bootstrap's reason names them and takes precedence.
+//!    actionable failure comes first. A source's first lookup gets two seconds to finish. After
+//!    that, it is reported as slow, along with the other sources' failures. Unreachable addresses
+//!    are left to rule 10 if the bootstrap is waiting for them.
 //! 9. **No server can reach this server's port**, while it is otherwise just waiting for more
 //!    servers, or for one of them to start the bootstrap.
 //! 10. **What the bootstrap is waiting for.**

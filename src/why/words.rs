@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
-/// The values of N in the message "no answer for N s or more" about a slow join source, longest
-/// first. The actual wait is rounded down to one of them. A lookup times out after 30 s.
+/// The waiting times that the message about a slow join source can show, longest first. For
+/// example, a wait of 13 s is shown as "no answer for 10 s or more". A lookup times out after 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),

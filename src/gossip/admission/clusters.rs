@@ -10,9 +10,9 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
-/// How long a cluster is remembered after the last contact. Even when idle, the agent queries its
-/// join sources (such as `retry_join` entries) every five minutes. So a cluster is forgotten only
-/// after two consecutive lookups have missed it.
+/// How long a cluster is remembered after the last contact. This is twice the interval at which an
+/// idle agent queries its join sources (such as `retry_join` entries), so that one missed lookup
+/// does not make it forget the cluster at once.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
 /// The clusters that this agent has been in contact with while it had no cluster id. Holds one

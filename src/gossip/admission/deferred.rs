@@ -1,9 +1,9 @@
 //! Holds member lists that an agent without a cluster receives before its own join sources have
 //! returned a result (ADR 18).
 //!
-//! Until then, a remote peer must not add this agent to its cluster, because the peer may be
-//! looking for the previous owner of this IP address. A deferred list still proves that a cluster
-//! exists, so this agent does not bootstrap a second cluster.
+//! A peer that connects that early may be looking for the previous owner of this IP address.
+//! Merging its list could pull this agent into the wrong cluster. The list still proves that a
+//! cluster exists, so this agent does not bootstrap a second one.
 
 use std::collections::BTreeMap;
 

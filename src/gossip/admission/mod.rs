@@ -70,16 +70,17 @@ impl Admission {
         None
     }
 
-    /// Defers an announcement if it carries a cluster id.
+    /// Sets a gossiped announcement aside while this agent waits for its join sources. Only
+    /// announcements with a cluster id are kept.
     pub(crate) fn defer_news(&mut self, news: News) {
         if let (Some(deferred), News::Says { says, renewal }) = (&mut self.deferred, news) {
             deferred.add(says, renewal);
         }
     }
 
-    /// Whether this agent has no cluster id and knows of two clusters. The cluster found in the
-    /// member list counts too, because this agent may have learned of its members indirectly,
-    /// through another agent without a cluster id.
+    /// Whether this agent has no cluster id and knows of two clusters, in which case it joins
+    /// neither. Besides the clusters contacted directly, this counts the cluster of the members in
+    /// `list`. Another new agent may have passed those members on.
     pub(crate) fn is_ambiguous(&mut self, now: Instant, list: &List) -> bool {
         let mut clusters = self.met.recent(now).chain(list.cluster());
         let first = clusters.next();
@@ -91,9 +92,9 @@ impl Admission {
         self.was_ambiguous
     }
 
-    /// The clusters that this agent knows to exist: from push/pulls, from deferred member lists,
-    /// and from announcements held back because a member's address changed (`table.claims`). Empty
-    /// once this agent has a cluster id.
+    /// The clusters that this agent knows to exist; empty once it has a cluster id itself. Also
+    /// counts data that is not merged yet: member lists that arrived during startup, and
+    /// announcements from members whose new address is still being checked.
     pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
         if table.list.own().cluster.is_some() {
             return BTreeSet::new();
@@ -114,7 +115,8 @@ impl Admission {
         }
     }
 
-    /// The member list to send in a push/pull.
+    /// The member list to send to a peer. An agent that has found two clusters lists just one
+    /// member of each, so that both clusters refuse it.
     pub(crate) fn outgoing(&self, table: &Table) -> Option<MemberList> {
         let own = table.list.own().node_id;
         let mut others: Vec<Record> = table.records().collect();
@@ -208,7 +210,8 @@ impl Admission {
             (ConflictKind::Cluster, true) => return prune_if_in_other_cluster(table, conflict),
             _ => return,
         }
-        // The refusal proves that the other party's cluster exists.
+        // Remember the other agent's cluster even though the join failed, so that this agent does
+        // not bootstrap a second one.
         if let Some(record) = as_record(&conflict.theirs) {
             self.meet(now, &table.list, &record);
             self.is_ambiguous(now, &table.list);

@@ -1,7 +1,8 @@
 //! Integrates the `foca` SWIM library: provides its codec, broadcast handler and configuration, and
 //! a runtime that collects its output.
 //!
-//! The codec hides from foca all members that the table has not admitted.
+//! foca would probe any member that it hears of. The codec therefore hides members that are not in
+//! the member table, such as those of another cluster.
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroUsize};
@@ -32,7 +33,8 @@ const TRANSMISSIONS_MIN: u8 = 10;
 /// proved too low: in a cluster of fifty, one agent never heard of a member's failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
-/// The suspicion timeout is constant until log2 of the cluster size exceeds this value.
+/// The suspicion timeout starts to grow when log2 of the cluster size, rounded down, exceeds this
+/// value: at 128 members.
 const SUSPICION_DOUBLINGS: u32 = 6;
 
 /// Creates the foca instance for an agent that has just started.
@@ -252,8 +254,8 @@ pub(crate) fn encode_ping(
 /// Parses the [`News`] items piggybacked on a payload, skipping items of an unknown kind. Returns
 /// nothing if the payload is malformed or addressed to another node.
 ///
-/// News is read before foca sees the payload, because it may contain the announcement that admits
-/// the sender. That is common when many agents join at once.
+/// Call this before passing the payload to foca, which rejects unknown senders. A new sender's own
+/// announcement may be in this very payload, as is common when many agents join at once.
 pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
     items(payload, own).flat_map(parse_news).collect()
 }

@@ -105,9 +105,9 @@ impl Detector {
         has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
     }
 
-    /// Runs once a second. Marks the member pinged at the last tick as suspect if it did not
-    /// respond, and pings the live member that follows this agent by node id. Does neither unless
-    /// `is_probing` is set.
+    /// Runs once a second, to probe the live member that follows this agent in node id order. If
+    /// the previous probe got no response, its target becomes a suspect. No probe is sent or
+    /// evaluated unless `is_probing` is set.
     pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
         self.health.tick();
         let silent = std::mem::take(&mut self.ring).awaited();

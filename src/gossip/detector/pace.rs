@@ -35,7 +35,7 @@ impl Pace {
         }
     }
 
-    /// Starts the quick rounds.
+    /// Uses the short interval for the next few gossip rounds, to spread a new update quickly.
     pub(super) const fn start_quick_rounds(&mut self) {
         self.quick_left = QUICK_ROUNDS;
     }

@@ -50,8 +50,8 @@ impl Check {
                 | ErrorKind::TimedOut
                 | ErrorKind::ConnectionReset
                 | ErrorKind::ConnectionAborted => Self::Unreachable,
-                // A local error, such as too many open files, says nothing about the suspect.
-                // `Silent` gives it the longest timeout.
+                // A local error, such as too many open files, says nothing about the suspect. Treat
+                // it as `Silent`, which gives the suspect the most time to respond.
                 _ => Self::Silent,
             },
             Err(error) if error.is_unanswered() => Self::Unreachable,
@@ -66,7 +66,7 @@ impl Check {
     }
 }
 
-/// A suspicion that this agent raised itself.
+/// Tracks a member that missed one of this agent's probes, until it responds or is declared failed.
 #[derive(Debug)]
 pub(super) struct Suspicion {
     /// The suspected member, with the SWIM incarnation number that it had when it became suspect.
@@ -92,14 +92,14 @@ impl Suspicion {
         }
     }
 
-    /// Restarts the timeout after this agent itself has stalled, because a refutation may be
-    /// waiting unread in its socket.
+    /// Restarts the timeout after this agent itself has stalled. The suspect's response may be
+    /// waiting unread in this agent's socket.
     pub(super) fn restart(&mut self, now: Instant, timeout: Duration) {
         (self.deadline, self.is_refused, self.next_check) = (now + timeout, false, Some(now));
     }
 
-    /// Whether the suspect refused a TCP connection and then failed to refute the suspicion in
-    /// time.
+    /// Whether the suspect has failed for certain: its TCP port is closed, and it did not prove
+    /// over UDP that it is alive before the deadline.
     pub(super) fn is_confirmed(&self, now: Instant) -> bool {
         self.is_refused && now >= self.deadline
     }

@@ -18,8 +18,8 @@ const ORIGIN: Position = Position {
 /// Maximum weight of one measurement when updating the position and the error estimate.
 const GAIN: f64 = 0.25;
 
-/// The weight of one measurement in `Position::adjustment`, which corrects predicted round-trip
-/// times by a moving average of the error over about twenty measurements.
+/// The weight of one measurement in `Position::adjustment`. That field is a moving average of the
+/// prediction error over about twenty measurements, and is added to predicted round-trip times.
 const ADJUSTMENT_GAIN: f64 = 0.1;
 
 /// Scales the pull towards the origin, which keeps the cluster's coordinates from drifting. The

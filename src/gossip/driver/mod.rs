@@ -109,7 +109,7 @@ impl Driver {
     fn apply_effects(&self, machine: &mut Machine, effects: Effects) {
         if let Some(members) = effects.members {
             let before = self.members.send_replace(Arc::clone(&members));
-            log_forgotten(&before, &members);
+            log_removed(&before, &members);
         }
         if let Some(conflicts) = effects.conflicts {
             self.conflicts.send_replace(conflicts);
@@ -134,7 +134,7 @@ impl Driver {
 
 /// Logs each member that was removed from the list. Other membership changes are logged by the
 /// `agent` module.
-fn log_forgotten(before: &[Member], after: &[Member]) {
+fn log_removed(before: &[Member], after: &[Member]) {
     let has_it = |member: &Member| {
         let found = after.binary_search_by_key(&by_name(member), by_name);
         // The search by name misses a renamed member, so fall back to a scan by node id.

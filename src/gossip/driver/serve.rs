@@ -95,9 +95,10 @@ async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
     !matches!(ended, Err(GossipError::KeyMismatch { .. }))
 }
 
-/// If the remote peer uses the node id of a live member at another address, probes that address. If
-/// nothing listens there, the member has moved and is admitted immediately. If the member responds,
-/// the peer is running on a copy of its data directory and is refused (ADR 11).
+/// Tells a member that has moved from a duplicate of it (ADR 11). If `caller` has the node id of a
+/// live member at another address, that address is probed. If nothing listens there, the member has
+/// moved and is admitted immediately. If the member responds, the caller is running on a copy of
+/// its data directory and is refused.
 async fn check_claim(driver: &Driver, caller: &Announcement) {
     let Some(holder) = driver.with_table(|table| table.claimed(caller)) else {
         return;

@@ -79,9 +79,9 @@ async fn run(driver: &Driver, call: Call) {
     match call {
         Call::Exchange(addr) => drop(exchange(driver, addr, None, long).await),
         Call::ExchangeWith(addr, id) => drop(exchange(driver, addr, Some(id), long).await),
-        Call::CheckHome(addr, node_id) => {
+        Call::CheckOldAddress(addr, node_id) => {
             drop(exchange(driver, addr, Some(node_id), short).await);
-            driver.with_table(|table| table.forget_home(node_id));
+            driver.with_table(|table| table.forget_old_address(node_id));
         }
         Call::CheckSuspect(suspect) => {
             let ended = exchange(driver, suspect.addr, Some(suspect.node_id), short).await;

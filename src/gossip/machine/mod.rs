@@ -40,8 +40,8 @@ use super::wire::{
 };
 use crate::types::{Announcement, ClusterId, Member};
 
-/// How long an agent in a cluster of two gossips that it is leaving before it declares itself down.
-/// This allows for four gossip rounds of 20 ms.
+/// How long a leaving agent gossips its intent to leave before it declares itself down: four gossip
+/// rounds of 20 ms. Clusters of more than two members wait longer.
 const LEAVE_WAIT: Duration = Duration::from_millis(80);
 
 /// The extra time, one gossip round, that a leaving agent waits for each doubling of the cluster
@@ -52,7 +52,7 @@ const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeavePlan {
     /// A member to tell over TCP that this agent is leaving, in case all datagrams are lost.
-    pub(crate) witness: Option<SocketAddr>,
+    pub(crate) notify: Option<SocketAddr>,
     /// How long to let the leave intent spread; zero if there are no other live members.
     pub(crate) wait: Duration,
 }
@@ -311,7 +311,7 @@ impl Machine {
         }
         let doublings = (self.detector.swim.size() - 1).checked_ilog2();
         LeavePlan {
-            witness: self.schedule.random_alive(&self.table.lock().list),
+            notify: self.schedule.random_alive(&self.table.lock().list),
             wait: doublings.map_or(Duration::ZERO, |n| LEAVE_WAIT + LEAVE_WAIT_PER_DOUBLING * n),
         }
     }

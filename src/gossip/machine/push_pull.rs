@@ -43,8 +43,8 @@ impl PushPull<'_> {
             .admission
             .defer(list, theirs)
             .ok_or(Message::Deferred)?;
-        // Remember the caller's cluster as one to join, unless this agent has already found a
-        // different one. An agent that knows of two clusters joins neither.
+        // Remember the caller's cluster, unless this agent has already found a different one.
+        // Remembering both would make this agent join neither.
         if list.cluster().is_none() || list.cluster() == cluster {
             self.admission.meet(self.now, list, &theirs.from);
         }

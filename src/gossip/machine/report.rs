@@ -83,10 +83,10 @@ impl Report {
     /// of a second cluster, and an agent that knows of two clusters joins neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());
-        let is_blank = ours.cluster.is_none();
+        let has_no_cluster = ours.cluster.is_none();
         ours.cluster = table.list.cluster();
         let conflict = Conflict {
-            kind: if is_blank {
+            kind: if has_no_cluster {
                 ConflictKind::AmbiguousCluster
             } else {
                 ConflictKind::Cluster
@@ -96,7 +96,7 @@ impl Report {
             own: true,
             refused_by: None,
         };
-        if !is_blank && !self.conflicts.is_named(&conflict) {
+        if !has_no_cluster && !self.conflicts.is_named(&conflict) {
             table.follow_ups.conflicting = Some(from);
         }
         self.refused(now, &conflict);

@@ -19,12 +19,12 @@ use crate::types::MemberStatus;
 /// cluster recovers within 10 s after a partition ends.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
-/// A member that has been down for longer than `RECENT_FAILURE` gets at most one reconnect attempt
-/// in this many one-second ticks.
+/// Members that have been down for longer than `RECENT_FAILURE` are retried only once in this many
+/// ticks. A tick is one second.
 const SLOW_TICKS: u64 = 10;
 
-/// The largest cluster size that uses the configured push/pull interval. Each doubling beyond it
-/// adds one more interval (memberlist's `pushPullScaleThreshold`).
+/// The largest cluster that exchanges member lists at the configured interval. Up to 64 members the
+/// interval is doubled, up to 128 tripled, and so on (memberlist's `pushPullScaleThreshold`).
 const PUSH_PULL_SCALE: usize = 32;
 
 /// Minimum interval between push/pulls with the same unknown or conflicting agent ([`FollowUps`]).

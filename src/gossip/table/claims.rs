@@ -1,5 +1,5 @@
-//! Tracks *claims*: announcements in which a newer process uses the node id of a live member from a
-//! different address.
+//! Tracks *claims*. A claim arises when a member is listed as alive at one address, and a newer
+//! process announces the same node id from another address.
 //!
 //! Either the member has moved, or its data directory was copied and both processes run. So the
 //! announcement waits until the known process is found to be down (ADR 11).
@@ -25,7 +25,7 @@ const CLAIM_TTL: Duration = Duration::from_secs(10);
 
 /// How long to wait for the probe of a member's previous address. Three times the probe's own
 /// timeout, because the probe may be queued.
-const HOME_TIMEOUT: Duration = Duration::from_secs(3);
+const OLD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Announcements from a member's new address, held until the member is known to be gone from its
 /// previous address. Also holds the previous addresses that have not been probed yet.
@@ -43,18 +43,18 @@ struct Home {
 }
 
 impl Claims {
-    pub(crate) fn remember_homes(&mut self, homes: &[(NodeId, SocketAddr)]) {
+    pub(crate) fn remember_old_addresses(&mut self, homes: &[(NodeId, SocketAddr)]) {
         let home = |&(node_id, addr)| (node_id, Home { addr, called: None });
         self.homes = homes.iter().map(home).collect();
     }
 
-    pub(super) fn forget_home(&mut self, node_id: NodeId) {
+    pub(super) fn forget_old_address(&mut self, node_id: NodeId) {
         self.homes.remove(&node_id);
     }
 
     /// Whether to hold an announcement back because the member had a different address before this
     /// agent restarted. That old address is probed first; this queues the probe if necessary.
-    pub(super) fn waits_for_home(
+    pub(super) fn waits_for_old_address(
         &mut self,
         now: Instant,
         says: &Announcement,
@@ -65,9 +65,9 @@ impl Claims {
             return false;
         };
         if home.called.is_none() {
-            calls.push(Call::CheckHome(home.addr, says.node_id));
+            calls.push(Call::CheckOldAddress(home.addr, says.node_id));
         }
-        now.saturating_duration_since(*home.called.get_or_insert(now)) < HOME_TIMEOUT
+        now.saturating_duration_since(*home.called.get_or_insert(now)) < OLD_ADDRESS_TIMEOUT
     }
 
     /// Stores an announcement from a member's new address until the member is gone from its old

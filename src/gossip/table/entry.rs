@@ -43,7 +43,7 @@ impl Entry {
         }
     }
 
-    /// Creates an entry from the push/pull record of a member that is down.
+    /// Creates the entry for a member that a peer's member list reports as down.
     pub(super) fn of_down(record: &Record, now: Instant) -> Self {
         let mut entry = Self::new(record.says.clone(), record.renewal);
         entry.observe(record.renewal, 0, record.state, now);

@@ -76,8 +76,8 @@ impl List {
         members
     }
 
-    /// Whether `identity` refers to a known member's current process: node id, `generation` and
-    /// address must match. The rejoin count (`renewal`) is ignored.
+    /// Whether `identity` refers to a known member's current process: node id, start time
+    /// (`generation`) and address must match. The rejoin count (`renewal`) is ignored.
     pub(crate) fn contains(&self, identity: &Identity) -> bool {
         self.get(identity.node_id).is_some_and(|entry| {
             entry.says.generation == identity.life.generation

@@ -191,7 +191,7 @@ impl Table {
         let has_to_wait = match known {
             Some(known) if !says.is_newer(&known.says) => return Ok(Update::Old),
             Some(known) => known.is_claimed_by(says),
-            None => is_up && self.claims.waits_for_home(self.now, says, calls),
+            None => is_up && self.claims.waits_for_old_address(self.now, says, calls),
         };
         if has_to_wait {
             self.claims.hold(self.now, record);
@@ -207,11 +207,12 @@ impl Table {
 
     /// Adds a new member, or replaces the entry of a member that has restarted.
     fn add_process(&mut self, record: Record) {
-        // If a live member already has this name under another node id, the new one was admitted
-        // only because it has the same address: the agent restarted with a wiped data directory.
-        // Mark the old member down now, as waiting for the failure detector would keep the new one
-        // out for seconds. Skip this if `record` is of a down member: those are admitted without a
-        // name check, so they prove nothing about who has the name now.
+        // An agent that restarts with a wiped data directory has its old name and address, but a
+        // new node id. That is the only way in which a duplicate of a live member's name passes
+        // admission. Mark the old entry down now; the failure detector would take seconds.
+        //
+        // Skip this if the new member is itself down. Such members are admitted without a name
+        // check, so they prove nothing about who has the name now.
         if record.state != State::Down {
             let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
             let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
@@ -298,8 +299,8 @@ impl Table {
 
     /// Finishes the probe of a member's previous address. If the member was not found there,
     /// applies the announcement held from its new address.
-    pub(crate) fn forget_home(&mut self, node_id: NodeId) {
-        self.claims.forget_home(node_id);
+    pub(crate) fn forget_old_address(&mut self, node_id: NodeId) {
+        self.claims.forget_old_address(node_id);
         if self.list.get(node_id).is_none() {
             self.grant_claim(node_id);
         }

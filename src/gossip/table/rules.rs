@@ -33,9 +33,9 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
     admit_name(list, says)
 }
 
-/// Checks whether the peer in a member list exchange may be admitted. Its announcement comes
-/// straight from a running process, so it cannot be stale gossip. If that process is older than the
-/// known one (lower `generation`), two processes share the node id.
+/// Checks whether the peer in a member list exchange may be admitted. Outdated announcements are
+/// normally ignored as stale gossip, but this one comes straight from a running process. So if a
+/// later start of the same node id is already known, two processes share that id.
 pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     if let Some(Entry { says: known, .. }) = list.get(says.node_id) {
         let is_older = says.generation < known.generation;

@@ -121,8 +121,8 @@ impl Encryption {
             (MODE_ENCRYPTED, None) => return Err(Dropped::Key(Mismatch::NoKey)),
             (_, _) => return Err(Dropped::Malformed),
         };
-        let (blank, ours) = (tag(None), tag(cluster));
-        if theirs != blank && ours != blank && theirs != ours {
+        let (no_cluster, ours) = (tag(None), tag(cluster));
+        if theirs != no_cluster && ours != no_cluster && theirs != ours {
             return Err(Dropped::OtherCluster);
         }
         Ok(decrypted)

@@ -26,8 +26,9 @@ const KIND_DEFERRED: u8 = 7;
 const KIND_KEYRING: u8 = 8;
 const KIND_KEYS: u8 = 9;
 
-/// Identifies one state of a member's keyring, as (run of the agent process, keyring revision). A
-/// change request names the version that it applies to, so a captured request cannot be replayed.
+/// The version of a member's keyring: the start time of its process, and a counter of keyring
+/// changes since then. A change request must name the current version, so a captured request cannot
+/// be replayed.
 pub(crate) type KeyringVersion = (u64, u64);
 
 /// A change to the keyring, or `None` to read it.

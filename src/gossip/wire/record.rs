@@ -34,7 +34,8 @@ pub(crate) enum IntentKind {
 pub(crate) struct Intent {
     /// The member that the intent is about.
     pub(crate) node_id: NodeId,
-    /// The member's process run and rejoin count. The intent does not apply to later ones.
+    /// When the member's process started, and how often it had rejoined. If either has increased
+    /// since, the intent is outdated.
     pub(crate) life: Life,
     /// Why the member leaves.
     pub(crate) kind: IntentKind,
@@ -115,7 +116,7 @@ pub(crate) fn check_size(says: &Announcement) -> Result<(), GossipError> {
     Ok(())
 }
 
-/// The encoded size of an announcement as [`News`], assuming the largest `renewal` value.
+/// The largest size that an announcement can have when it is broadcast as [`News`].
 fn record_bytes(says: &Announcement) -> usize {
     let news = News::Says {
         says: says.clone(),

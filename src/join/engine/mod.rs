@@ -25,7 +25,7 @@ pub struct Engine {
     /// `is_joined` was true at some time.
     was_joined: bool,
     is_leader_known: bool,
-    /// The token of the last refresh.
+    /// The correlation id of the most recent timer for the periodic refresh.
     last_refresh: Token,
     /// The index in `sources` at which the next periodic refresh starts, so that the join sources
     /// that call an API take turns.

@@ -60,10 +60,9 @@ impl Engine {
 
     /// Decides whether to go idle, give up or keep trying.
     ///
-    /// The engine goes idle once the agent has joined, a leader is known, and every source has
-    /// completed an attempt in this round. The last condition ensures that a slow source's
-    /// addresses are tried even if a faster source succeeds. It is always met eventually, because
-    /// attempts have deadlines.
+    /// The engine goes idle once the agent has joined and knows a leader. It first lets every join
+    /// source finish one attempt, so that a slow source's addresses are tried even if a faster
+    /// source succeeds. Attempts have deadlines, so this wait always ends.
     pub(super) fn update_phase(&mut self, actions: &mut Actions) {
         if self.phase != Phase::Seeking {
             return;

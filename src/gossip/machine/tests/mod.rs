@@ -203,13 +203,13 @@ impl World {
         match call {
             Call::Exchange(to) => drop(self.call(from, to)),
             Call::ExchangeWith(to, wanted) => self.meet(from, to, wanted),
-            Call::CheckHome(home, wanted) => {
+            Call::CheckOldAddress(home, wanted) => {
                 self.meet(from, home, wanted);
                 let now = self.now;
                 self.machines
                     .get_mut(&from)
                     .unwrap()
-                    .with_table(now, |table| table.forget_home(wanted));
+                    .with_table(now, |table| table.forget_old_address(wanted));
             }
             Call::CheckSuspect(suspect) => {
                 let is_there = self.call(from, suspect.addr).is_ok();

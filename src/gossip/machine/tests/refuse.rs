@@ -226,7 +226,7 @@ fn a_restarted_agent_that_meets_a_copy_first_asks_where_the_original_was() {
         world.start(says("n2", 2));
         let homes = [(says("n1", 1).node_id, addr(1))];
         world.step(2, |machine, _| {
-            machine.table.lock().claims.remember_homes(&homes);
+            machine.table.lock().claims.remember_old_addresses(&homes);
         });
         drop(world.exchange(addr(9), addr(2)));
         world.deliver();
@@ -338,7 +338,7 @@ fn a_cluster_whose_member_waits_for_its_home_to_be_asked_was_heard_of() {
     world.start(says("z", 5));
     let homes = [(says("s1", 1).node_id, addr(7))];
     let told = world.step(5, |machine, now| {
-        machine.table.lock().claims.remember_homes(&homes);
+        machine.table.lock().claims.remember_old_addresses(&homes);
         machine.answer(now, list(of_cluster("s1", 1, 1)));
         machine.heard_of(now)
     });

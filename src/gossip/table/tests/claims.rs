@@ -66,7 +66,7 @@ fn with_a_home(start: Instant) -> Table {
     let mut table = table_of(says("own", 1), start);
     table
         .claims
-        .remember_homes(&[(NodeId::new(2), says("a", 2).gossip_addr)]);
+        .remember_old_addresses(&[(NodeId::new(2), says("a", 2).gossip_addr)]);
     table
 }
 
@@ -76,10 +76,10 @@ fn an_agent_that_speaks_from_elsewhere_waits_until_its_home_was_asked_once() {
     for _ in 0..2 {
         assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old), "it waits");
     }
-    let home = Call::CheckHome(says("a", 2).gossip_addr, NodeId::new(2));
+    let home = Call::CheckOldAddress(says("a", 2).gossip_addr, NodeId::new(2));
     assert_eq!(table.take_pending().calls, vec![home]);
     assert_eq!(status(&table, 2), None);
-    table.forget_home(NodeId::new(2));
+    table.forget_old_address(NodeId::new(2));
     assert_eq!(table.take_pending().spread, vec![NodeId::new(2)]);
     assert_eq!(status(&table, 2), Some(MemberStatus::Alive));
 }
@@ -89,7 +89,7 @@ fn an_agent_that_is_at_home_keeps_its_node_id_against_a_newer_life_that_spoke_fi
     let mut table = with_a_home(Instant::now());
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old));
     assert_eq!(table.apply(says("a", 2), 0), Ok(Update::New));
-    table.forget_home(NodeId::new(2));
+    table.forget_old_address(NodeId::new(2));
     let known = table.list.get(NodeId::new(2)).unwrap();
     assert_eq!(known.says.gossip_addr, says("a", 2).gossip_addr);
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old), "a claim");

@@ -73,7 +73,7 @@ fn leave(seeds: Seeds, loss_percent: u32) -> Figures {
         let leaver = crowd.rng.random_range(1..=CROWD);
         let begin = crowd.now;
         let notice = crowd.step(leaver, Machine::begin_leave);
-        crowd.exchange(leaver, notice.witness.unwrap().port());
+        crowd.exchange(leaver, notice.notify.unwrap().port());
         crowd.pass(notice.wait);
         crowd.step(leaver, Machine::finish_leave);
         crowd.pass(Duration::from_millis(20));

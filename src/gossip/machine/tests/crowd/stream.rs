@@ -54,7 +54,7 @@ impl Crowd {
         let tuning = Tuning::default();
         let (to, patience) = match call {
             Call::Exchange(to) | Call::ExchangeWith(to, _) => (to.port(), tuning.join_deadline),
-            Call::CheckSuspect(Identity { addr: to, .. }) | Call::CheckHome(to, _) => {
+            Call::CheckSuspect(Identity { addr: to, .. }) | Call::CheckOldAddress(to, _) => {
                 (to.port(), tuning.confirmation)
             }
         };
