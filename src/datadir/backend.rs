@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::fs::File;
-use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::disk::failed;
 use super::{DataDirError, disk};
 use crate::host::Store;
 
@@ -38,7 +38,7 @@ impl Backend {
     pub(super) fn read(&self, file: &str) -> Result<Option<Vec<u8>>, DataDirError> {
         match self {
             Self::Disk { dir, .. } => disk::read(&dir.join(file)),
-            Self::Store(store) => store.read(file).map_err(self.failed("read", file)),
+            Self::Store(store) => store.read(file).map_err(failed("read", file)),
             Self::Memory(files) => Ok(lock(files).get(file).cloned()),
         }
     }
@@ -49,7 +49,7 @@ impl Backend {
                 let _one_at_a_time = lock(writing);
                 disk::write(dir, file, bytes)
             }
-            Self::Store(store) => store.write(file, bytes).map_err(self.failed("write", file)),
+            Self::Store(store) => store.write(file, bytes).map_err(failed("write", file)),
             Self::Memory(files) => {
                 lock(files).insert(file.to_owned(), bytes.to_vec());
                 Ok(())
@@ -63,26 +63,11 @@ impl Backend {
                 let _one_at_a_time = lock(writing);
                 disk::remove(dir, file)
             }
-            Self::Store(store) => store.remove(file).map_err(self.failed("remove", file)),
+            Self::Store(store) => store.remove(file).map_err(failed("remove", file)),
             Self::Memory(files) => {
                 lock(files).remove(file);
                 Ok(())
             }
-        }
-    }
-}
-
-impl Backend {
-    fn failed(
-        &self,
-        operation: &'static str,
-        file: &str,
-    ) -> impl FnOnce(io::Error) -> DataDirError {
-        let path = self.path_of(file);
-        move |source| DataDirError::Io {
-            operation,
-            path,
-            source,
         }
     }
 }

@@ -38,15 +38,18 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
             Ok(_usable) => return Ok(()),
             // The path does not exist, so try its parent. If an ancestor is a regular file, a later
             // iteration reports it.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-                ) => {}
+            Err(error) if is_missing(&error) => {}
             Err(error) => return Err(failed("look at", path)(error)),
         }
     }
     Ok(())
+}
+
+fn is_missing(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+    )
 }
 
 /// Durably creates the directory and its missing parents.
@@ -90,16 +93,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
         .mode(FILE_MODE)
         .open(&path)
         .map_err(refused(dir, &path, "open"))?;
-    match file.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => {
-            return Err(DataDirError::Locked {
-                dir: dir.to_owned(),
-                pid: holder(&file),
-            });
-        }
-        Err(TryLockError::Error(error)) => return Err(failed("lock", &path)(error)),
-    }
+    try_lock(&file, dir)?;
     file.set_len(0)
         .and_then(|()| writeln!(file, "{}", std::process::id()))
         .map_err(failed("write", &path))?;
@@ -120,13 +114,18 @@ pub(super) fn lock_existing(dir: &Path) -> Result<Option<File>, DataDirError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed("open", &path)(error)),
     };
+    try_lock(&file, dir)?;
+    Ok(Some(file))
+}
+
+fn try_lock(file: &File, dir: &Path) -> Result<(), DataDirError> {
     match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
+        Ok(()) => Ok(()),
         Err(TryLockError::WouldBlock) => Err(DataDirError::Locked {
             dir: dir.to_owned(),
-            pid: holder(&file),
+            pid: holder(file),
         }),
-        Err(TryLockError::Error(error)) => Err(failed("lock", &path)(error)),
+        Err(TryLockError::Error(error)) => Err(failed("lock", dir.join(LOCK))(error)),
     }
 }
 
@@ -150,14 +149,7 @@ pub(super) fn has_entries(dir: &Path) -> Result<bool, DataDirError> {
 pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     let file = match File::open(path) {
         Ok(file) => file,
-        Err(error)
-            if matches!(
-                error.kind(),
-                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-            ) =>
-        {
-            return Ok(None);
-        }
+        Err(error) if is_missing(&error) => return Ok(None),
         Err(error) => return Err(failed("open", path)(error)),
     };
     let mut bytes = Vec::new();
@@ -242,11 +234,13 @@ fn refused<'a>(
     }
 }
 
-fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
-    let path: PathBuf = path.to_owned();
+pub(super) fn failed(
+    operation: &'static str,
+    path: impl Into<PathBuf>,
+) -> impl FnOnce(io::Error) -> DataDirError {
     move |source| DataDirError::Io {
         operation,
-        path,
+        path: path.into(),
         source,
     }
 }

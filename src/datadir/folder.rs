@@ -22,11 +22,7 @@ impl DataDir {
             return Ok(Vec::new());
         };
         let path = dir.join(folder);
-        let failed = |source| DataDirError::Io {
-            operation: "read directory",
-            path: path.clone(),
-            source,
-        };
+        let failed = |error| disk::failed("read directory", &path)(error);
         let entries = match std::fs::read_dir(&path) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -70,11 +66,8 @@ impl DataDir {
                 bytes.len(),
                 disk::BYTES_MAX
             );
-            return Err(DataDirError::Io {
-                operation: "write",
-                path: path.join(name),
-                source: io::Error::new(io::ErrorKind::FileTooLarge, why),
-            });
+            let error = io::Error::new(io::ErrorKind::FileTooLarge, why);
+            return Err(disk::failed("write", path.join(name))(error));
         }
         disk::create(&path)?;
         if is_synced {

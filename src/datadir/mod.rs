@@ -25,6 +25,7 @@ mod tests;
 
 pub use error::DataDirError;
 
+use std::fs::File;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -85,15 +86,7 @@ impl DataDir {
     /// and [`DataDirError::Io`] if it cannot be created or written.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         disk::create(dir)?;
-        let lock = disk::lock(dir)?;
-        let backend = Backend::Disk {
-            dir: dir.to_owned(),
-            _lock: Some(lock),
-            writing: Mutex::default(),
-        };
-        Ok(Self {
-            backend: Arc::new(backend),
-        })
+        Ok(Self::on_disk(dir, Some(disk::lock(dir)?)))
     }
 
     /// Opens the directory of a stopped agent for inspection, without creating or writing anything.
@@ -104,15 +97,18 @@ impl DataDir {
     /// [`DataDirError::Locked`] if an agent holds the lock; [`DataDirError::NotADirectory`];
     /// [`DataDirError::Io`].
     pub fn inspect(dir: &Path) -> Result<Self, DataDirError> {
-        let lock = disk::lock_existing(dir)?;
+        Ok(Self::on_disk(dir, disk::lock_existing(dir)?))
+    }
+
+    fn on_disk(dir: &Path, lock: Option<File>) -> Self {
         let backend = Backend::Disk {
             dir: dir.to_owned(),
             _lock: lock,
             writing: Mutex::default(),
         };
-        Ok(Self {
+        Self {
             backend: Arc::new(backend),
-        })
+        }
     }
 
     /// An in-memory data directory, for `-dev`.
@@ -188,8 +184,8 @@ impl DataDir {
     /// [`DataDirError::OrphanLog`] if there is a log without an id; else as
     /// [`DataDir::node_id`].
     pub fn raft_id(&self) -> Result<RaftId, DataDirError> {
-        if let Some(bytes) = self.backend.read(RAFT_ID)? {
-            return parse_id(&self.backend.path_of(RAFT_ID), &bytes);
+        if let Some(id) = self.known_raft_id()? {
+            return Ok(id);
         }
         if let Some(dir) = self.path()
             && disk::has_entries(&dir.join(RAFT))?

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use openraft::error::{ChangeMembershipError, RaftError as OpenraftError};
-use openraft::error::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError};
+use openraft::error::{ClientWriteError, Fatal, LinearizableReadError};
 use serde::{Deserialize, Serialize};
 
 use super::config::ConfigError;
@@ -262,10 +262,6 @@ impl openraft::errors::ErrorSource for ErrorMessage {
 
 type Openraft<E> = OpenraftError<TypeConfig, E>;
 
-fn leader_of(forward: ForwardToLeader<TypeConfig>) -> Option<Peer> {
-    forward.leader_node
-}
-
 impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
     fn from(error: Openraft<ClientWriteError<TypeConfig>>) -> Self {
         let refused = match error {
@@ -277,10 +273,10 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
         };
         match refused {
             ClientWriteError::ForwardToLeader(forward) => Self::NotLeader {
-                leader: leader_of(forward),
+                leader: forward.leader_node,
             },
             ClientWriteError::LogEntryDiscarded(forward) => Self::Uncertain {
-                leader: leader_of(forward),
+                leader: forward.leader_node,
             },
             // Neither error applies to a plain write. Nothing was written, so the caller may retry.
             ClientWriteError::ChangeMembershipError(_)
@@ -294,7 +290,7 @@ impl From<Openraft<LinearizableReadError<TypeConfig>>> for ReadError {
         match error {
             OpenraftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
                 Self::NotLeader {
-                    leader: leader_of(forward),
+                    leader: forward.leader_node,
                 }
             }
             OpenraftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Self::NoQuorum,
@@ -316,11 +312,11 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for MembershipError {
         };
         let change = match refused {
             ClientWriteError::ForwardToLeader(forward) => {
-                let leader = leader_of(forward);
+                let leader = forward.leader_node;
                 return Self::NotLeader { leader };
             }
             ClientWriteError::LogEntryDiscarded(forward) => {
-                let leader = leader_of(forward);
+                let leader = forward.leader_node;
                 return Self::Uncertain { leader };
             }
             ClientWriteError::PreconditionFailed(_) => return Self::InProgress,

@@ -198,10 +198,7 @@ async fn confirmed<R>(
     changing: impl Future<Output = Result<R, OpenraftError>>,
 ) -> Result<(), MembershipError> {
     match tokio::time::timeout(COMMIT_TIMEOUT, Box::pin(changing)).await {
-        Ok(confirmed) => {
-            confirmed?;
-            Ok(())
-        }
+        Ok(result) => result.map(drop).map_err(MembershipError::from),
         Err(Elapsed { .. }) => Err(MembershipError::Uncertain { leader: None }),
     }
 }

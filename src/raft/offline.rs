@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::log::{LogError, Scan, drop_entries};
 use super::snapshot::{self, SnapshotError};
-use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership};
+use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term};
 use crate::state::State;
 use crate::types::RaftId;
 
@@ -281,8 +281,4 @@ fn log_dir(dir: &Path) -> PathBuf {
 
 fn snapshot_dir(dir: &Path) -> PathBuf {
     dir.join("raft").join("snapshots")
-}
-
-fn index_and_term(log_id: &LogId) -> (u64, u64) {
-    (log_id.index(), log_id.committed_leader_id().term)
 }

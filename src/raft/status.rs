@@ -12,7 +12,7 @@ use super::RaftError;
 use super::error::root_cause;
 use super::machine::Machine;
 use super::network::Inbox;
-use super::type_config::{LogId, Peer, TypeConfig};
+use super::type_config::{Peer, TypeConfig, index_and_term};
 use crate::types::RaftId;
 
 /// The role of a raft node.
@@ -298,8 +298,4 @@ fn peers(metrics: &RaftMetrics<TypeConfig>) -> Vec<PeerStatus> {
         last_answer: last_answer(metrics, *id),
     };
     metrics.membership_config.nodes().map(of).collect()
-}
-
-fn index_and_term(log_id: &LogId) -> (u64, u64) {
-    (log_id.index(), log_id.committed_leader_id().term)
 }

@@ -76,3 +76,7 @@ pub(super) fn encoded_len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
         .unwrap_or(usize::MAX)
 }
+
+pub(super) fn index_and_term(log_id: &LogId) -> (u64, u64) {
+    (log_id.index(), log_id.committed_leader_id().term)
+}

@@ -5,6 +5,7 @@
 //! however many other watches exist.
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -103,9 +104,7 @@ impl Watchers {
     /// Wakes all watches, after the whole state was replaced.
     pub(super) fn wake_all(&self) {
         let waiting = self.lock();
-        let all = waiting.by_topic.values().chain(waiting.by_prefix.values());
-        all.flat_map(HashMap::values)
-            .for_each(|one| one.notify_one());
+        notify(waiting.by_topic.values().chain(waiting.by_prefix.values()));
     }
 }
 
@@ -149,29 +148,24 @@ impl Waiting {
     }
 
     fn wake(&self, topic: &Topic) {
-        let waiters = self.by_topic.get(topic).into_iter();
-        waiters
-            .flat_map(HashMap::values)
-            .for_each(|one| one.notify_one());
+        notify(self.by_topic.get(topic));
         let Topic::Key(key) = topic else { return };
         for length in self.lengths.keys() {
-            let Some(prefix) = key.as_str().get(..*length) else {
-                continue;
-            };
-            let waiters = self.by_prefix.get(prefix).into_iter();
-            waiters
-                .flat_map(HashMap::values)
-                .for_each(|one| one.notify_one());
+            if let Some(prefix) = key.as_str().get(..*length) {
+                notify(self.by_prefix.get(prefix));
+            }
         }
     }
 }
 
+fn notify<'a>(groups: impl IntoIterator<Item = &'a Waiters>) {
+    for waiter in groups.into_iter().flat_map(HashMap::values) {
+        waiter.notify_one();
+    }
+}
+
 /// Removes watch `id`, and returns whether it was the last one on the topic or key prefix `name`.
-fn remove_from<K, Q>(map: &mut HashMap<K, Waiters>, name: &Q, id: u64) -> bool
-where
-    K: std::hash::Hash + Eq + std::borrow::Borrow<Q>,
-    Q: std::hash::Hash + Eq + ?Sized,
-{
+fn remove_from<K: Hash + Eq>(map: &mut HashMap<K, Waiters>, name: &K, id: u64) -> bool {
     let Some(waiters) = map.get_mut(name) else {
         return false;
     };

@@ -6,7 +6,6 @@
 
 use std::io;
 
-use bytes::BufMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{Identity, Party};
@@ -19,8 +18,6 @@ const MAGIC: [u8; 4] = *b"qrte";
 pub(super) const FIRST_BYTE: u8 = b'q';
 /// The protocol version. Different versions are incompatible.
 const VERSION: u16 = 1;
-/// Size of the hello's fixed header (magic, version and length), in bytes.
-const PRELUDE_BYTES: usize = 8;
 /// Maximum size of a handshake message's body. It fits two names of 128 bytes and two ids of up to
 /// 19 bytes, with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
@@ -71,12 +68,7 @@ pub(super) async fn send(
         .ok()
         .filter(|length| *length <= BODY_BYTES_MAX)
         .ok_or_else(|| malformed("ours is too long"))?;
-    let mut out = Vec::with_capacity(PRELUDE_BYTES + body.len());
-    out.put_slice(&MAGIC);
-    out.put_u16(VERSION);
-    out.put_u16(length);
-    out.put_slice(&body);
-    write(to, &out).await
+    write(to, length, &body).await
 }
 
 /// Sends only the header of a handshake message, to a peer that tried TLS although this agent has
@@ -86,16 +78,23 @@ pub(super) async fn send(
 ///
 /// `Ended` if the connection breaks.
 pub(super) async fn send_prelude(to: &mut (impl AsyncWrite + Unpin)) -> Result<(), HelloError> {
-    let mut out = Vec::with_capacity(PRELUDE_BYTES);
-    out.put_slice(&MAGIC);
-    out.put_u16(VERSION);
-    out.put_u16(0);
-    write(to, &out).await
+    write(to, 0, &[]).await
 }
 
-/// Writes and flushes, because a TLS stream buffers its output.
-async fn write(to: &mut (impl AsyncWrite + Unpin), out: &[u8]) -> Result<(), HelloError> {
-    to.write_all(out).await.map_err(ended)?;
+/// Writes a handshake message. Flushes, because a TLS stream buffers its output.
+async fn write(
+    to: &mut (impl AsyncWrite + Unpin),
+    length: u16,
+    body: &[u8],
+) -> Result<(), HelloError> {
+    let out = [
+        &MAGIC[..],
+        &VERSION.to_be_bytes(),
+        &length.to_be_bytes(),
+        body,
+    ]
+    .concat();
+    to.write_all(&out).await.map_err(ended)?;
     to.flush().await.map_err(ended)
 }
 

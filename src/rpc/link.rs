@@ -219,11 +219,7 @@ impl<'a> Link<'a> {
     /// id of `from` or higher, which the listener did not run.
     fn handle_closing(&mut self, from: u64) {
         self.is_closing = true;
-        let not_sent = RpcError::Broken {
-            addr: self.remote.addr,
-            outcome: Outcome::NotSent,
-            source: Arc::new(io::ErrorKind::ConnectionAborted.into()),
-        };
+        let not_sent = self.not_sent();
         for (_id, waiter) in self.waiting.extract_if(|id, _waiter| *id >= from) {
             drop(waiter.reply.send(Err(not_sent.clone())));
         }
@@ -234,22 +230,21 @@ impl<'a> Link<'a> {
     fn refuse_queued(&self, requests: &mut mpsc::Receiver<Outgoing>) {
         requests.close();
         while let Ok(request) = requests.try_recv() {
-            drop(request.reply.send(Err(RpcError::Broken {
-                addr: self.remote.addr,
-                outcome: Outcome::NotSent,
-                source: Arc::new(io::ErrorKind::ConnectionAborted.into()),
-            })));
+            drop(request.reply.send(Err(self.not_sent())));
+        }
+    }
+
+    fn not_sent(&self) -> RpcError {
+        RpcError::Broken {
+            addr: self.remote.addr,
+            outcome: Outcome::NotSent,
+            source: Arc::new(io::ErrorKind::ConnectionAborted.into()),
         }
     }
 
     /// Converts a response frame to the result of its request.
     fn to_result(&self, frame: Frame, ours: Option<ClusterId>) -> Result<Bytes, RpcError> {
-        let Frame {
-            kind,
-            cluster,
-            payload,
-            ..
-        } = frame;
+        let (kind, cluster) = (frame.kind, frame.cluster);
         let addr = self.remote.addr;
         let identity = &self.dialler.identity;
         match kind {
@@ -266,9 +261,9 @@ impl<'a> Link<'a> {
                     }
                 })?;
                 if kind == Kind::Answer {
-                    return Ok(payload);
+                    return Ok(frame.payload);
                 }
-                let source = Refusal::new(String::from_utf8_lossy(&payload));
+                let source = Refusal::new(String::from_utf8_lossy(&frame.payload));
                 Err(RpcError::Refused { addr, source })
             }
         }

@@ -149,11 +149,8 @@ async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, 
 /// State shared by all connections of a listener.
 #[derive(Debug)]
 pub(super) struct Shared<S> {
-    /// Handles requests.
     pub(super) service: Arc<S>,
-    /// This agent's identity.
     pub(super) identity: Identity,
-    /// The size, count and time limits.
     pub(super) limits: Limits,
     /// Limits concurrent requests across all connections. Each running request holds one permit.
     pub(super) running_total: Arc<Semaphore>,
@@ -170,12 +167,9 @@ impl<S: Service> Shared<S> {
         };
         match handshake.unwrap_or(Err(HelloError::Slow)) {
             Ok(Some((accepted, remote))) => {
-                let Accepted {
-                    stream,
-                    may_be_server,
-                } = accepted;
-                let inbound = Inbound::new(self, remote, may_be_server);
-                let error = inbound.run(stream).await.err().map(tracing::field::display);
+                let inbound = Inbound::new(self, remote, accepted.may_be_server);
+                let result = inbound.run(accepted.stream).await;
+                let error = result.err().map(tracing::field::display);
                 tracing::debug!(addr = %from, error, "connection ended");
             }
             // The peer is in another cluster. `Identity::admit` has already counted and logged

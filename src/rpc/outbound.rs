@@ -70,15 +70,11 @@ impl Connection {
 
 /// Everything a connection's task needs in order to connect to a peer.
 pub(super) struct Dialler {
-    /// The address to dial.
     pub(super) addr: SocketAddr,
     /// The local network stack, which may be simulated.
     pub(super) host: Arc<dyn Host>,
-    /// This agent's identity.
     pub(super) identity: Identity,
-    /// The size, count and time limits.
     pub(super) limits: Limits,
-    /// The number of frames received from the peer.
     pub(super) frames_received: Arc<AtomicU64>,
 }
 

@@ -89,10 +89,13 @@ impl Catalog {
         }
         self.by_node.set(index, node);
         changes.note(Topic::Node(node.clone()));
-        let names: Vec<Key> = self
-            .services_of(node)
-            .map(|entry| lower(&entry.service.name))
-            .collect();
+        self.services_changed(index, node, changes);
+    }
+
+    /// Marks every service that has an instance on the node as changed.
+    fn services_changed(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+        let services = self.services_of(node);
+        let names: Vec<Key> = services.map(|entry| lower(&entry.service.name)).collect();
         for name in names {
             self.service_changed(index, &name, changes);
         }
@@ -243,17 +246,10 @@ impl Catalog {
         self.by_node.set(index, node);
         changes.note(Topic::Checks);
         changes.note(Topic::Node(node.clone()));
-        let names: Vec<Key> = if service_id.is_empty() {
-            let all = self.services_of(node);
-            all.map(|entry| lower(&entry.service.name)).collect()
-        } else {
-            let one = self.service(node, service_id);
-            one.map(|entry| lower(&entry.service.name))
-                .into_iter()
-                .collect()
-        };
-        for name in names {
-            self.service_changed(index, &name, changes);
+        if service_id.is_empty() {
+            self.services_changed(index, node, changes);
+        } else if let Some(entry) = self.service(node, service_id) {
+            self.service_changed(index, &lower(&entry.service.name), changes);
         }
     }
 
@@ -285,9 +281,7 @@ impl Catalog {
         node: &'a Key,
     ) -> impl Iterator<Item = &'a ServiceEntry> {
         let from = (node.clone(), Key::from(""));
-        let rows = self
-            .services
-            .range((Bound::Included(from), Bound::Unbounded));
+        let rows = self.services.range(from..);
         rows.take_while(move |((at, _), _)| at == node)
             .map(|(_, entry)| entry)
     }
@@ -298,9 +292,7 @@ impl Catalog {
         name: &'a str,
     ) -> impl Iterator<Item = (&'a Key, &'a Key)> {
         let from = (Key::from(name), Key::from(""), Key::from(""));
-        let rows = self
-            .instances
-            .range((Bound::Included(from), Bound::Unbounded));
+        let rows = self.instances.range(from..);
         rows.map(|((service, node, id), ())| (service, node, id))
             .take_while(move |(service, _, _)| service.as_str() == name)
             .map(|(_, node, id)| (node, id))
@@ -316,9 +308,7 @@ impl Catalog {
     fn check_ids(&self, node: &Key, service_id: &str) -> Vec<Key> {
         let service = Key::from(service_id);
         let from = (node.clone(), service.clone(), Key::from(""));
-        let rows = self
-            .checks_of
-            .range((Bound::Included(from), Bound::Unbounded));
+        let rows = self.checks_of.range(from..);
         rows.map(|(at, ())| at)
             .take_while(|(at, of, _)| at == node && *of == service)
             .map(|(_, _, id)| id.clone())

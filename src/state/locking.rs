@@ -21,7 +21,7 @@ impl State {
         changes: &mut Changes,
     ) -> Applied {
         let node = lower(&session.node);
-        if self.nodes.get(node.as_str()).is_none() {
+        if !self.has_node(node.as_str()) {
             return Applied::Refused("Missing node registration".to_owned());
         }
         for id in session.node_checks.iter().chain(&session.service_checks) {

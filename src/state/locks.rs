@@ -1,7 +1,5 @@
 //! Tracks which session holds each key's lock.
 
-use std::ops::Bound;
-
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +53,7 @@ impl Locks {
     /// The keys that a session holds.
     pub(super) fn held_by(&self, session: SessionId) -> Vec<Key> {
         let from = (session, Key::from(""));
-        let rows = self.held.range((Bound::Included(from), Bound::Unbounded));
+        let rows = self.held.range(from..);
         rows.map(|(held, ())| held)
             .take_while(|(holder, _)| *holder == session)
             .map(|(_, key)| key.clone())

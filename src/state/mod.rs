@@ -323,7 +323,7 @@ impl State {
             Query::NodeItems { node } | Query::Checks(ChecksOf::Node(node)) => {
                 let name = self.node_key(node);
                 let mut topics = vec![Topic::Node(name.clone())];
-                if self.nodes.get(name.as_str()).is_none() {
+                if !self.has_node(name.as_str()) {
                     // `node` may be the id of a node that registers later. Its name is not known
                     // yet, so watch all nodes.
                     topics.push(Topic::Nodes);

@@ -7,7 +7,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::key::Key;
-use super::{Applied, NodeEntry, NodeRecord};
+use super::{NodeEntry, NodeRecord};
 use crate::types::NodeId;
 
 /// The nodes by name.
@@ -23,11 +23,11 @@ pub(super) struct Nodes {
 impl Nodes {
     /// Writes a node, replacing any node with the same id or name. An unchanged record changes
     /// nothing, not even the index. A renamed node keeps its create index.
-    pub(super) fn register(&mut self, index: u64, record: &NodeRecord) -> Applied {
+    pub(super) fn register(&mut self, index: u64, record: &NodeRecord) {
         let name = record.name.as_str().to_ascii_lowercase();
         let same_name = self.rows.get(name.as_str());
         if same_name.is_some_and(|old| old.record == *record) {
-            return Applied::Done;
+            return;
         }
         let known = match same_name {
             Some(same_name) if same_name.record.id == record.id => None,
@@ -47,7 +47,6 @@ impl Nodes {
         };
         self.rows.insert(Key::from(name.as_str()), entry);
         self.index = index;
-        Applied::Done
     }
 
     /// Removes a node by its lower-case name and returns whether it existed.

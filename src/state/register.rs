@@ -43,7 +43,7 @@ impl State {
         changes: &mut Changes,
     ) -> Result<(), String> {
         let node = lower(registration.node.name.as_str());
-        if !registration.skip_node_update || self.nodes.get(node.as_str()).is_none() {
+        if !registration.skip_node_update || !self.has_node(node.as_str()) {
             self.set_node(index, &registration.node, changes)
                 .map_err(|error| format!("failed inserting node: {error}"))?;
         }
@@ -140,7 +140,7 @@ impl State {
         changes: &mut Changes,
     ) -> Result<(), String> {
         let node = lower(node_name);
-        if self.nodes.get(node.as_str()).is_none() {
+        if !self.has_node(node.as_str()) {
             return Err("Missing node registration".to_owned());
         }
         let catalog = &mut self.tables.catalog;

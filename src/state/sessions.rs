@@ -1,7 +1,5 @@
 //! The sessions, indexed by id and by node.
 
-use std::ops::Bound;
-
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
@@ -52,9 +50,7 @@ impl Sessions {
     /// The sessions of a node. `node` must be in lower case.
     pub(super) fn of_node(&self, node: &Key) -> Vec<&SessionEntry> {
         let from = (node.clone(), SessionId::new(0));
-        let rows = self
-            .by_node
-            .range((Bound::Included(from), Bound::Unbounded));
+        let rows = self.by_node.range(from..);
         rows.map(|(at, ())| at)
             .take_while(|(at, _)| at == node)
             .filter_map(|(_, id)| self.rows.get(id))

@@ -306,15 +306,9 @@ impl State {
         node: &NodeInfo,
         changes: &mut Changes,
     ) -> Outcome {
-        let name = match node.id {
-            Some(id) => self.node_key(&id.to_string()),
-            None => lower(node.name.as_str()),
-        };
-        let name = if self.nodes.get(name.as_str()).is_some() {
-            name
-        } else {
-            lower(node.name.as_str())
-        };
+        let by_id = node.id.map(|id| self.node_key(&id.to_string()));
+        let by_id = by_id.filter(|name| self.has_node(name.as_str()));
+        let name = by_id.unwrap_or_else(|| lower(node.name.as_str()));
         let now = self.nodes.get(name.as_str()).map(|old| old.modify_index);
         let shown = node.name.as_str();
         match verb {
@@ -361,7 +355,7 @@ impl State {
             TxnVerb::Get => {}
             TxnVerb::Cas if now.unwrap_or(0) != cas => return Err(stale("set")),
             TxnVerb::Set | TxnVerb::Cas => {
-                if self.nodes.get(node.as_str()).is_none() {
+                if !self.has_node(node.as_str()) {
                     return Err("Missing node registration".to_owned());
                 }
                 let catalog = &mut self.tables.catalog;

@@ -4,16 +4,14 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
 
 use super::material::identity_error;
+use super::verify::Verifier;
 use super::{TlsError, files};
 
 /// TLS client settings: how to verify the server, and which client certificate to present.
@@ -67,7 +65,7 @@ impl Caller {
 
     fn verifier(&self, ring: Arc<CryptoProvider>) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
         if self.skips_verify {
-            return Ok(Arc::new(AnyCertificate(ring)));
+            return Ok(Arc::new(Verifier::AnyCertificate));
         }
         let name = self.server_name.clone().map(ServerName::try_from);
         let name = name.transpose().map_err(|_no_name| {
@@ -81,7 +79,7 @@ impl Caller {
         let chain = chain.map_err(|_no_roots| {
             TlsError::Missing("this machine has no trusted CA certificates; specify a CA file")
         })?;
-        Ok(Arc::new(Trust {
+        Ok(Arc::new(Verifier::SignedOrListed {
             chain,
             listed,
             name,
@@ -96,117 +94,12 @@ fn system_roots() -> RootCertStore {
     roots
 }
 
-/// Accepts a certificate that is signed by a trusted CA or is itself in the trusted list. The
-/// latter is needed because many agents use a self-signed certificate, which clients pass as their
-/// CA file.
-#[derive(Debug)]
-struct Trust {
-    chain: Arc<WebPkiServerVerifier>,
-    listed: Vec<CertificateDer<'static>>,
-    name: Option<ServerName<'static>>,
-}
-
-impl ServerCertVerifier for Trust {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let name = self.name.as_ref().unwrap_or(server_name);
-        let chain = &self.chain;
-        let verdict = chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
-        // A certificate in `listed` is accepted despite issuer or CA flag errors, but only within
-        // its validity period. webpki checks that period first, so those errors cannot hide an
-        // expiry.
-        let is_out_of_date = matches!(
-            verdict,
-            Err(Error::InvalidCertificate(
-                CertificateError::Expired
-                    | CertificateError::ExpiredContext { .. }
-                    | CertificateError::NotValidYet
-                    | CertificateError::NotValidYetContext { .. }
-            ))
-        );
-        let mut listed = self.listed.iter();
-        if !is_out_of_date && listed.any(|one| one.as_ref() == end_entity.as_ref()) {
-            verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
-            return Ok(ServerCertVerified::assertion());
-        }
-        verdict
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls12_signature(message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls13_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chain.supported_verify_schemes()
-    }
-}
-
-/// Accepts any certificate. Used if [`Caller::skips_verify`] is set.
-#[derive(Debug)]
-struct AnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls12_signature(message, cert, dss, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls13_signature(message, cert, dss, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+    use rustls::pki_types::UnixTime;
 
     use super::*;
 

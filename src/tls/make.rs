@@ -12,11 +12,10 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
 };
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{PrivateSec1KeyDer, UnixTime};
-use rustls::server::ParsedCertificate;
 
+use super::verify::verify_chain;
 use super::{TlsError, files};
 
 /// How far a certificate's validity is backdated, to allow for clock skew.
@@ -115,15 +114,7 @@ impl Wish {
         let made = params
             .signed_by(&key, &issuer)
             .map_err(|error| failed(&error))?;
-        let parsed = ParsedCertificate::try_from(made.der());
-        let checked = parsed.and_then(|parsed| {
-            let algorithms = rustls::crypto::ring::default_provider()
-                .signature_verification_algorithms
-                .all;
-            let now = UnixTime::now();
-            verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &[], now, algorithms)
-        });
-        checked.map_err(|error| {
+        verify_chain(made.der(), &[], &roots, UnixTime::now()).map_err(|error| {
             files::content(
                 "CA key",
                 ca_key_file,

@@ -1,7 +1,7 @@
 //! The rustls configurations for incoming and outgoing connections, built from the configured
 //! certificate and key files.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
@@ -14,7 +14,7 @@ use rustls::{
 };
 
 use super::files::{self, content};
-use super::verify::ChainOnly;
+use super::verify::Verifier;
 use super::{MinVersion, Settings, TlsError};
 
 const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
@@ -127,10 +127,9 @@ impl Loader<'_> {
         let builder = if self.settings.verify_server_hostname {
             builder.with_root_certificates(roots)
         } else {
-            let any_name = ChainOnly::new(roots, self.provider.signature_verification_algorithms);
             builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(any_name))
+                .with_custom_certificate_verifier(Arc::new(Verifier::AnyName(roots)))
         };
         let config = match own {
             Some((chain, key)) => builder.with_client_auth_cert(chain, key),
@@ -150,12 +149,8 @@ impl Loader<'_> {
     }
 
     fn roots_error(&self, why: &str) -> TlsError {
-        let path = self
-            .settings
-            .ca_file
-            .as_deref()
-            .unwrap_or_else(|| Path::new(""));
-        content("ca_file", path, format!("cannot be used: {why}"))
+        let path = self.settings.ca_file.clone().unwrap_or_default();
+        content("ca_file", &path, format!("cannot be used: {why}"))
     }
 }
 

@@ -1,47 +1,63 @@
-//! A verifier for outgoing connections that accepts any certificate signed by the CA, whatever its
-//! name (Consul's `verify_outgoing` without `verify_server_hostname`).
+//! Verifies server certificates in the cases that the default verifier of rustls does not cover.
 
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{
+    WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
+};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Checks signature, validity period and key usage, but not the name.
+/// Which server certificates to accept. The handshake's signature is checked in every case.
 #[derive(Debug)]
-pub(super) struct ChainOnly {
-    roots: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
+pub(super) enum Verifier {
+    /// Any certificate, because the user turned verification off.
+    AnyCertificate,
+    /// A valid certificate signed by one of these CAs, whatever its name. This is Consul's
+    /// `verify_outgoing` without `verify_server_hostname`.
+    AnyName(Arc<RootCertStore>),
+    /// A certificate that is signed by a trusted CA or is itself in `listed`. Many agents use a
+    /// self-signed certificate, which clients pass as their CA file.
+    SignedOrListed {
+        chain: Arc<WebPkiServerVerifier>,
+        listed: Vec<CertificateDer<'static>>,
+        /// The name to verify. Defaults to the host that was connected to.
+        name: Option<ServerName<'static>>,
+    },
 }
 
-impl ChainOnly {
-    pub(super) const fn new(
-        roots: Arc<RootCertStore>,
-        algorithms: WebPkiSupportedAlgorithms,
-    ) -> Self {
-        Self { roots, algorithms }
-    }
-}
-
-impl ServerCertVerifier for ChainOnly {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _any_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
+        server_name: &ServerName<'_>,
+        ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        verify_server_cert_signed_by_trust_anchor(
-            &ParsedCertificate::try_from(end_entity)?,
-            &self.roots,
-            intermediates,
-            now,
-            self.algorithms.all,
-        )?;
+        match self {
+            Self::AnyCertificate => {}
+            Self::AnyName(roots) => verify_chain(end_entity, intermediates, roots, now)?,
+            Self::SignedOrListed {
+                chain,
+                listed,
+                name,
+            } => {
+                let name = name.as_ref().unwrap_or(server_name);
+                let verdict =
+                    chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
+                let is_listed = listed.iter().any(|one| one.as_ref() == end_entity.as_ref());
+                // A listed certificate may have a wrong issuer or CA flag, but must not be expired.
+                // webpki checks the dates first, so those other errors cannot hide an expiry.
+                if !is_listed || verdict.as_ref().is_err_and(is_out_of_date) {
+                    return verdict;
+                }
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
+            }
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -51,7 +67,7 @@ impl ServerCertVerifier for ChainOnly {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.algorithms)
+        verify_tls12_signature(message, cert, dss, &algorithms())
     }
 
     fn verify_tls13_signature(
@@ -60,10 +76,37 @@ impl ServerCertVerifier for ChainOnly {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.algorithms)
+        verify_tls13_signature(message, cert, dss, &algorithms())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        algorithms().supported_schemes()
     }
+}
+
+/// Checks a certificate's signature, validity period and key usage, but not its name.
+pub(super) fn verify_chain(
+    cert: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+    roots: &RootCertStore,
+    now: UnixTime,
+) -> Result<(), Error> {
+    let cert = ParsedCertificate::try_from(cert)?;
+    verify_server_cert_signed_by_trust_anchor(&cert, roots, intermediates, now, algorithms().all)
+}
+
+fn algorithms() -> WebPkiSupportedAlgorithms {
+    rustls::crypto::ring::default_provider().signature_verification_algorithms
+}
+
+const fn is_out_of_date(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::InvalidCertificate(
+            CertificateError::Expired
+                | CertificateError::ExpiredContext { .. }
+                | CertificateError::NotValidYet
+                | CertificateError::NotValidYetContext { .. }
+        )
+    )
 }

@@ -10,7 +10,7 @@
 //!   durable. So the last file is rewritten, unless the sync mark shows that it was fully synced.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 use super::error::LogError;
@@ -50,10 +50,7 @@ pub(super) fn check(dir: &Path) -> Result<(), LogError> {
 /// # Errors
 /// See [`LogError`]. After any error but `Open`, the files are unchanged.
 pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Position, LogError> {
-    let open = |source| LogError::Open {
-        path: dir.to_owned(),
-        source,
-    };
+    let open = LogError::io(dir);
     let Examined {
         mark,
         tail,
@@ -74,10 +71,7 @@ pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Position, LogError> {
 }
 
 fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
-    let open = |source| LogError::Open {
-        path: dir.to_owned(),
-        source,
-    };
+    let open = LogError::io(dir);
     let mark = Mark::read(dir).map_err(open)?;
     let mut whole = files::list(dir).map_err(open)?;
     let mut incomplete = Vec::new();
@@ -94,7 +88,9 @@ fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
     }
     if let Some((file, _, contents)) = &tail {
         check_chain(dir, &whole, file, own)?;
-        check_damage(file, contents)?;
+        if let Some(damage) = contents.damage.as_ref().filter(|damage| !damage.is_torn) {
+            return Err(damage.in_file(&file.path));
+        }
     }
     let end = tail
         .as_ref()
@@ -152,12 +148,8 @@ fn check_chain(
     }
     let Some(own) = own else { return Ok(()) };
     for file in before.iter().chain([tail]) {
-        let open = |source| LogError::Open {
-            path: file.path.clone(),
-            source,
-        };
         let path = file.path.clone();
-        match first_owner(&path).map_err(open)? {
+        match first_owner(&path).map_err(LogError::io(&file.path))? {
             Some(owner) if owner != own => return Err(LogError::Foreign { path, owner, own }),
             _ => {}
         }
@@ -170,16 +162,8 @@ fn first_owner(path: &Path) -> io::Result<Option<RaftId>> {
     /// An upper bound for the size of a file's first record, in bytes.
     const HEAD: u64 = 512;
     let mut head = Vec::new();
-    io::Read::read_to_end(&mut io::Read::take(File::open(path)?, HEAD), &mut head)?;
+    File::open(path)?.take(HEAD).read_to_end(&mut head)?;
     Ok(files::read(&head).owner)
-}
-
-/// Fails if the file has a corrupt record. A torn write at the end is not an error.
-fn check_damage(file: &LogFile, contents: &Contents) -> Result<(), LogError> {
-    match &contents.damage {
-        Some(bad) if !bad.is_torn => Err(bad.in_file(&file.path)),
-        _ => Ok(()),
-    }
 }
 
 /// Locates the corruption after the `raft-log` crate has refused to open the log.

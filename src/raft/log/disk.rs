@@ -55,10 +55,7 @@ pub(super) struct DiskLog {
 
 impl DiskLog {
     pub(super) fn open(dir: &Path, own: RaftId) -> Result<Self, LogError> {
-        let fail = |source| LogError::Open {
-            path: dir.to_owned(),
-            source,
-        };
+        let fail = LogError::io(dir);
         make_dir(dir).map_err(fail)?;
         let Some(dir_text) = dir.to_str() else {
             return Err(LogError::Path {

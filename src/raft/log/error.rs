@@ -1,7 +1,7 @@
 //! Errors from opening the on-disk log, with recovery advice for the operator.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::types::RaftId;
 
@@ -96,6 +96,16 @@ pub enum LogError {
         /// The directory of the log.
         path: PathBuf,
     },
+}
+
+impl LogError {
+    /// Returns a function that wraps an I/O error on `path`, for `map_err`.
+    pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self::Open {
+            path: path.to_owned(),
+            source,
+        }
+    }
 }
 
 /// The remedy when a server has lost data that other servers still have.

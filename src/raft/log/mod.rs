@@ -113,10 +113,7 @@ impl LogStore {
     /// # Errors
     /// `Open`.
     pub(super) fn open_journal(store: Arc<dyn Store>) -> Result<(Self, Closed), LogError> {
-        let opened = JournalLog::open(store).map_err(|source| LogError::Open {
-            path: Path::new("journal").to_owned(),
-            source,
-        })?;
+        let opened = JournalLog::open(store).map_err(LogError::io(Path::new("journal")))?;
         Ok(Self::new(Kind::Journal(opened)))
     }
 
@@ -147,10 +144,7 @@ impl LogStore {
         match files::list(dir) {
             Ok(files) => Ok(!files.is_empty()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(source) => Err(LogError::Open {
-                path: dir.to_owned(),
-                source,
-            }),
+            Err(source) => Err(LogError::io(dir)(source)),
         }
     }
 
@@ -316,10 +310,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 /// See [`LogError`].
 pub(super) fn drop_entries(dir: &Path, own: RaftId, upto: LogId) -> Result<(), LogError> {
     let mut log = DiskLog::open(dir, own)?;
-    log.purge_synced(upto).map_err(|source| LogError::Open {
-        path: dir.to_owned(),
-        source,
-    })
+    log.purge_synced(upto).map_err(LogError::io(dir))
 }
 
 async fn wait_synced(synced: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {

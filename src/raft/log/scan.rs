@@ -146,10 +146,7 @@ fn walk(
     dir: &Path,
     mut visit: impl FnMut(&LogFile, u64, Result<Record, Damage>) -> Result<(), LogError>,
 ) -> Result<(), LogError> {
-    let fail = |source| LogError::Open {
-        path: dir.to_owned(),
-        source,
-    };
+    let fail = LogError::io(dir);
     for file in files::list(dir).map_err(fail)? {
         let bytes = fs::read(&file.path).map_err(fail)?;
         for (number, read) in (0..).zip(files::records(&bytes)) {

@@ -1,6 +1,5 @@
 //! Sends openraft's RPCs to peers through the [`Transport`].
 
-use std::fmt;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
@@ -51,12 +50,6 @@ pub(in crate::raft) struct Connector {
     pub(in crate::raft) storage: Storage,
 }
 
-impl fmt::Debug for Connector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connector").finish_non_exhaustive()
-    }
-}
-
 impl RaftNetworkFactory<TypeConfig> for Connector {
     type Network = Client;
 
@@ -75,33 +68,23 @@ impl RaftNetworkFactory<TypeConfig> for Connector {
 impl Connector {
     pub(in crate::raft) fn client(&self, target: RaftId, node: &Peer) -> Client {
         Client {
-            own: self.own,
+            shared: self.clone(),
             target,
             peer: node.clone(),
-            timers: self.timers,
-            transport: Arc::clone(&self.transport),
-            book: Arc::clone(&self.book),
-            quorum: Arc::clone(&self.quorum),
             began: Instant::now(),
             is_for_heartbeats: false,
-            storage: self.storage.clone(),
         }
     }
 }
 
 /// Sends raft RPCs to one peer.
 pub(in crate::raft) struct Client {
-    own: RaftId,
+    shared: Connector,
     target: RaftId,
     peer: Peer,
-    timers: Timers,
-    transport: Arc<dyn Transport>,
-    book: Arc<AddressBook>,
-    quorum: Arc<Quorum>,
     /// When this client was created. openraft creates new clients whenever a node becomes leader.
     began: Instant,
     is_for_heartbeats: bool,
-    storage: Storage,
 }
 
 impl Client {
@@ -110,7 +93,7 @@ impl Client {
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
         // Probe with a pre-vote request that claims an empty log. No node votes for such a
         // candidate, so the probe has no side effects.
-        let question = VoteRequest::new(Vote::new(0, self.own), None);
+        let question = VoteRequest::new(Vote::new(0, self.shared.own), None);
         let asked = self.send(RPCTypes::Vote, Request::PreVote(question), deadline);
         match asked.await {
             Ok(Reply::Vote(VoteResponse { vote, .. })) => {
@@ -125,6 +108,7 @@ impl Client {
         let target = self.target;
         let payload = encode(&Envelope { target, request }).map_err(unreadable)?;
         let moved = self
+            .shared
             .book
             .redirect(target, self.peer.rpc_addr)
             .map(|rpc_addr| Peer {
@@ -132,17 +116,33 @@ impl Client {
                 ..self.peer.clone()
             });
         let to = moved.as_ref().unwrap_or(&self.peer);
-        match self.transport.call(to, target, payload, deadline).await {
+        match self
+            .shared
+            .transport
+            .call(to, target, payload, deadline)
+            .await
+        {
             Ok(answer) => decode(&answer).map_err(unreadable),
             Err(TransportError::TimedOut) => Err(RPCError::Timeout(Timeout {
                 action: kind,
-                id: self.own,
+                id: self.shared.own,
                 target,
                 timeout: deadline,
             })),
             // A rejected message would probably be rejected again, so report the peer as
             // unreachable, which makes openraft back off.
             Err(error) => Err(RPCError::Unreachable(Unreachable::from_string(error))),
+        }
+    }
+
+    async fn request_vote(
+        &self,
+        request: Request,
+        deadline: Duration,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        match self.send(RPCTypes::Vote, request, deadline).await? {
+            Reply::Vote(response) => Ok(response),
+            _ => Err(unexpected()),
         }
     }
 
@@ -193,16 +193,16 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        if self.is_for_heartbeats && !self.quorum.may_send_heartbeat(self.began) {
+        if self.is_for_heartbeats && !self.shared.quorum.may_send_heartbeat(self.began) {
             let reason = "heartbeats are paused because no quorum answers";
             return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
         }
         let deadline = if rpc.entries.is_empty() {
             option.hard_ttl()
         } else {
-            self.timers.append_deadline()
+            self.shared.timers.append_deadline()
         };
-        let request = if self.quorum.is_lost(self.began) {
+        let request = if self.shared.quorum.is_lost(self.began) {
             Request::Alone(rpc)
         } else {
             Request::Append(rpc)
@@ -221,14 +221,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        let request = Request::Vote(rpc);
-        match self
-            .send(RPCTypes::Vote, request, option.hard_ttl())
-            .await?
-        {
-            Reply::Vote(response) => Ok(response),
-            _ => Err(unexpected()),
-        }
+        self.request_vote(Request::Vote(rpc), option.hard_ttl())
+            .await
     }
 
     async fn pre_vote(
@@ -236,14 +230,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        let request = Request::PreVote(rpc);
-        match self
-            .send(RPCTypes::Vote, request, option.hard_ttl())
-            .await?
-        {
-            Reply::Vote(response) => Ok(response),
-            _ => Err(unexpected()),
-        }
+        self.request_vote(Request::PreVote(rpc), option.hard_ttl())
+            .await
     }
 
     async fn transfer_leader(
@@ -270,12 +258,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let last_log_id = snapshot.meta.last_log_id;
         let encoding = self
+            .shared
             .storage
             .work(move || snapshot::encode(&snapshot.meta, &snapshot.snapshot));
-        let bytes: Bytes = match encoding.await {
-            Ok(bytes) => bytes.into(),
-            Err(error) => return Err(unreadable(error).into()),
-        };
+        let bytes = Bytes::from(encoding.await.map_err(unreadable)?);
         let transfer = Transfer {
             vote,
             last_log_id,

@@ -1,6 +1,5 @@
 //! Passes incoming raft messages to openraft and encodes its responses.
 
-use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -29,14 +28,6 @@ pub(in crate::raft) struct Inbox {
     leader_lacks_quorum: AtomicBool,
     /// See [`Self::votes_from`].
     votes_from: Instant,
-}
-
-impl fmt::Debug for Inbox {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Inbox")
-            .field("own", &self.own)
-            .finish_non_exhaustive()
-    }
 }
 
 impl Inbox {

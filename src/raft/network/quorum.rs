@@ -5,7 +5,6 @@
 //! quorum, it alternates between pausing its heartbeats, which lets the other voters elect a new
 //! leader, and sending them again.
 
-use std::fmt;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -21,12 +20,6 @@ use super::super::status::Metrics;
 pub(in crate::raft) struct Quorum {
     timers: Timers,
     metrics: OnceLock<Metrics>,
-}
-
-impl fmt::Debug for Quorum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Quorum").finish_non_exhaustive()
-    }
 }
 
 impl Quorum {

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 use ring::digest;
 
-use super::super::type_config::{LogId, SnapshotMeta};
+use super::super::type_config::{LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
 use crate::state::{Autopilot, Removals, State, Tables};
 
@@ -134,9 +134,7 @@ fn damaged(reason: &str) -> SnapshotError {
 
 /// The file name of a snapshot. Numbers are zero-padded, so names sort from oldest to newest.
 pub(super) fn name(last: Option<LogId>) -> String {
-    let (term, index) = last.map_or((0, 0), |last| {
-        (last.committed_leader_id().term, last.index())
-    });
+    let (index, term) = last.as_ref().map_or((0, 0), index_and_term);
     format!("{index:020}-{term:020}.{EXTENSION}")
 }
 

@@ -63,7 +63,7 @@ pub enum SnapshotError {
         "the raft log in {} begins after index {purged} and no snapshot in {dir} reaches it{}; \
          bring a snapshot back, or empty the whole data directory, and the server comes back as a \
          new one and gets its state from the others",
-        log_beside(dir).display(),
+        dir.with_file_name("log").display(),
         not_readable(damaged)
     )]
     Gap {
@@ -82,23 +82,13 @@ type ScanResult = (Option<Snapshot>, Vec<PathBuf>);
 impl SnapshotError {
     /// Converts a write failure to an I/O error whose message gives the file, cause and remedy.
     pub(super) fn into_io(self) -> io::Error {
-        let kind = match &self {
-            Self::Io { source, .. } => source.kind(),
-            _ => io::ErrorKind::Other,
+        let text = format!("write a snapshot: {self}");
+        let Self::Io { source, .. } = &self else {
+            return io::Error::other(text);
         };
-        let text = match &self {
-            Self::Io { source, .. } => {
-                format!("write a snapshot: {self}: {source}; {}", remedy(source))
-            }
-            _ => format!("write a snapshot: {self}"),
-        };
-        io::Error::new(kind, text)
+        let hint = remedy(source);
+        io::Error::new(source.kind(), format!("{text}: {source}; {hint}"))
     }
-}
-
-/// The log directory next to a snapshot directory.
-fn log_beside(snapshots: &Path) -> PathBuf {
-    snapshots.with_file_name("log")
 }
 
 fn not_readable(damaged: &[PathBuf]) -> String {
@@ -132,7 +122,9 @@ impl SnapshotStore {
         let found = match &dir {
             Some(dir) => {
                 file::prepare_dir(dir)?;
-                newest_readable(dir, purged)?
+                let (found, damaged) = look(dir, purged)?;
+                quarantine(&damaged)?;
+                found
             }
             None => None,
         };
@@ -233,13 +225,6 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> S
         path,
         source,
     }
-}
-
-/// Finds the newest readable snapshot, and checks that the log continues from it.
-fn newest_readable(dir: &Path, purged: Option<LogId>) -> Result<Option<Snapshot>, SnapshotError> {
-    let (found, damaged) = look(dir, purged)?;
-    quarantine(&damaged)?;
-    Ok(found)
 }
 
 /// Returns the snapshot that [`SnapshotStore::open`] would use, and the corrupt files. Changes
