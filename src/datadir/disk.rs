@@ -39,7 +39,7 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
             // The path does not exist, so try its parent. If an ancestor is a regular file, a later
             // iteration reports it.
             Err(error) if is_missing(&error) => {}
-            Err(error) => return Err(failed("look at", path)(error)),
+            Err(error) => return Err(failed("stat", path)(error)),
         }
     }
     Ok(())
@@ -102,7 +102,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
 
 /// Locks an existing directory without writing anything; `None` if it has no lock file.
 pub(super) fn lock_existing(dir: &Path) -> Result<Option<File>, DataDirError> {
-    if !dir.metadata().map_err(failed("look at", dir))?.is_dir() {
+    if !dir.metadata().map_err(failed("stat", dir))?.is_dir() {
         return Err(DataDirError::NotADirectory {
             dir: dir.to_owned(),
             path: dir.to_owned(),

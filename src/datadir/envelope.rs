@@ -29,7 +29,7 @@ pub(super) fn wrap<T: Serialize>(path: &Path, value: &T) -> Result<Vec<u8>, Data
     bytes.extend_from_slice(sum(FORMAT, &value).as_ref());
     bytes.extend_from_slice(&value);
     if bytes.len() > BYTES_MAX {
-        return Err(unwritable("the value is larger than a record may be"));
+        return Err(unwritable("the value exceeds the size limit of a record"));
     }
     Ok(bytes)
 }
@@ -43,10 +43,10 @@ pub(super) fn unwrap<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T
     let (format, rest) = bytes.split_first().ok_or_else(|| damaged("it is empty"))?;
     let (claimed, value) = rest
         .split_at_checked(SHA256_OUTPUT_LEN)
-        .ok_or_else(|| damaged("it is cut short"))?;
+        .ok_or_else(|| damaged("it is truncated"))?;
     // Verify the checksum first, so that a corrupt format byte is not mistaken for a newer version.
     if sum(*format, value).as_ref() != claimed {
-        return Err(damaged("its checksum is wrong"));
+        return Err(damaged("its checksum does not match"));
     }
     if *format != FORMAT {
         return Err(DataDirError::Newer {

@@ -31,7 +31,7 @@ pub enum DataDirError {
     /// The directory cannot be created or written to.
     #[error(
         "data directory {}: {} is not writable; it must belong to the user that runs the agent, on \
-         a file system that takes writes",
+         a writable file system",
         dir.display(),
         path.display()
     )]
@@ -65,7 +65,7 @@ pub enum DataDirError {
     },
     /// A file was written by a later version of the program.
     #[error(
-        "{} has format {format}, which this version does not know; start the version that wrote it",
+        "{} has the unsupported format {format}; run the version of Quorate that wrote it",
         path.display()
     )]
     Newer {
@@ -85,7 +85,7 @@ pub enum DataDirError {
     /// A raft log exists, but the `raft-id` file, which identifies the server it belongs to, is
     /// missing.
     #[error(
-        "{} holds a raft log, but the raft-id file that belongs to it is gone; restore it from a \
+        "{} contains a raft log, but its raft-id file is missing; restore that file from a \
          backup of this same agent, or empty {} to start as a new agent",
         log.display(),
         dir.display()
@@ -103,7 +103,7 @@ pub enum DataDirError {
 fn advice(path: &Path) -> &'static str {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("peers.record") => {
-            "remove it, and the agent finds the others through its join addresses"
+            "remove it, and the agent finds the servers through its join addresses"
         }
         Some("last-seen.record") => "remove it, and the agent recreates it; nothing else is lost",
         Some("keyring.record") => "set `encrypt` to the cluster's current key, and remove the file",

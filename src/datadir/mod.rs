@@ -330,6 +330,6 @@ fn parse_id<T: std::str::FromStr>(path: &Path, bytes: &[u8]) -> Result<T, DataDi
         .and_then(|text| text.trim().parse().ok())
         .ok_or_else(|| DataDirError::Damaged {
             path: path.to_owned(),
-            why: "it does not hold a UUID",
+            why: "it does not contain a UUID",
         })
 }

@@ -48,7 +48,7 @@ fn holder(port: u16) -> Option<String> {
             links.iter().any(|one| link.as_os_str() == one.as_str())
         });
         let name = fs::read_to_string(format!("/proc/{number}/comm")).ok()?;
-        is_holder.then(|| format!("{} listens there, process {number}", name.trim()))
+        is_holder.then(|| format!("used by {} (pid {number})", name.trim()))
     })
 }
 
@@ -73,7 +73,7 @@ mod tests {
         let addr = listener.local_addr().unwrap();
         let error = TcpListener::bind(addr).unwrap_err();
         let told = why_not_bound(addr, error).to_string();
-        let own = format!("listens there, process {}", std::process::id());
+        let own = format!("(pid {})", std::process::id());
         assert!(told.ends_with(&own), "{told}");
         let elsewhere = "192.0.2.1:0".parse().unwrap();
         let error = io::ErrorKind::AddrNotAvailable.into();

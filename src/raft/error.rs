@@ -133,7 +133,7 @@ pub enum MembershipError {
         leader: Option<Peer>,
     },
     /// Another membership change is not committed yet; try again.
-    #[error("another change of the raft configuration is under way")]
+    #[error("another raft configuration change is in progress")]
     InProgress,
     /// The raft node is not in the configuration.
     #[error("raft node {id} is not in the configuration")]
@@ -186,7 +186,7 @@ pub enum TransferError {
         id: RaftId,
     },
     /// A node other than the requested target won the election.
-    #[error("raft node {by} took over leadership, and not {id}")]
+    #[error("raft node {by} took over leadership instead of {id}")]
     TookOver {
         /// The requested target.
         id: RaftId,
@@ -215,7 +215,7 @@ pub enum HandleError {
         own: RaftId,
     },
     /// The message cannot be decoded or exceeds a limit, and was ignored.
-    #[error("raft message cannot be read: {reason}")]
+    #[error("malformed raft message: {reason}")]
     Malformed {
         /// What is wrong with the message.
         reason: String,

@@ -32,7 +32,7 @@ pub enum OfflineError {
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     /// The log was written by another raft node, so data directories were mixed up.
-    #[error("the raft log below {} belongs to raft node {owner}, not to {own}", dir.display())]
+    #[error("the raft log in {} belongs to raft node {owner}, not to {own}", dir.display())]
     Foreign {
         /// The data directory.
         dir: PathBuf,
@@ -42,7 +42,7 @@ pub enum OfflineError {
         own: RaftId,
     },
     /// There is neither a log entry nor a snapshot.
-    #[error("there is no raft data below {}", dir.display())]
+    #[error("there is no raft data in {}", dir.display())]
     Nothing {
         /// The data directory.
         dir: PathBuf,

@@ -24,7 +24,7 @@ pub enum Outcome {
 pub enum RpcError {
     /// The server port is already in use.
     #[error(
-        "listen on {addr} for other agents: another process has the address; stop it, or choose \
+        "listen on {addr} for other agents: another process uses the address; stop it, or choose \
          another port with -server-port (ports.server)"
     )]
     AddressInUse {
@@ -65,7 +65,7 @@ pub enum RpcError {
         outcome: Outcome,
     },
     /// The connection was lost before the response arrived.
-    #[error("connection to {addr} broke")]
+    #[error("connection to {addr} was lost")]
     Broken {
         /// The other agent.
         addr: SocketAddr,

@@ -69,7 +69,7 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
     /// The declared length is out of bounds.
-    #[error("a frame claims {claimed} bytes, but must have between {least} and {most}")]
+    #[error("frame length {claimed} is not between {least} and {most}")]
     Length {
         /// The length declared in the frame's header.
         claimed: usize,
@@ -79,7 +79,7 @@ pub(super) enum FrameError {
         most: usize,
     },
     /// The kind is not known.
-    #[error("a frame has the unknown kind {0}")]
+    #[error("unknown frame kind {0}")]
     Kind(u8),
 }
 

@@ -30,7 +30,7 @@ pub enum HelloError {
     #[error("the other end is not a quorate agent's server port")]
     Stranger,
     /// The other agent speaks another version of the protocol.
-    #[error("it speaks version {theirs} of the protocol, this agent version {VERSION}")]
+    #[error("it uses protocol version {theirs}, but this agent uses version {VERSION}")]
     Version {
         /// The other agent's protocol version.
         theirs: u16,
@@ -63,11 +63,11 @@ pub(super) async fn send(
 ) -> Result<(), HelloError> {
     let malformed = |why| HelloError::Malformed { why };
     let body = postcard::to_stdvec(&own.party())
-        .map_err(|_unwritable| malformed("ours cannot be written"))?;
+        .map_err(|_unwritable| malformed("this agent's identity cannot be encoded"))?;
     let length = u16::try_from(body.len())
         .ok()
         .filter(|length| *length <= BODY_BYTES_MAX)
-        .ok_or_else(|| malformed("ours is too long"))?;
+        .ok_or_else(|| malformed("this agent's identity is too long"))?;
     write(to, length, &body).await
 }
 
@@ -147,7 +147,7 @@ pub(super) async fn receive(
         return Err(HelloError::Version { theirs });
     }
     postcard::from_bytes(&body).map_err(|_unreadable| HelloError::Malformed {
-        why: "its fields cannot be read",
+        why: "its fields cannot be decoded",
     })
 }
 

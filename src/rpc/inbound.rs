@@ -132,7 +132,7 @@ impl<S: Service> Inbound<S> {
         if kind != Kind::Request {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "a caller sent something other than a request",
+                "expected a request frame",
             ));
         }
         self.next_id = id.wrapping_add(1);

@@ -179,7 +179,7 @@ impl<'a> Link<'a> {
         if frame.kind == Kind::Request {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "a listener sent a request",
+                "expected a response frame, but received a request",
             ));
         }
         if frame.kind == Kind::Closing {

@@ -50,7 +50,7 @@ where
         let mut read = OrdMap::new();
         while let Some((key, value)) = map.next_entry()? {
             if read.insert(key, value).is_some() {
-                return Err(A::Error::custom("a key is there twice"));
+                return Err(A::Error::custom("duplicate key"));
             }
         }
         Ok(read)

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 #[non_exhaustive]
 pub enum TlsError {
     /// The file cannot be read.
-    #[error("read the {what} {}: {why}; see whether it is there and this user may read it", path.display())]
+    #[error("read the {what} {}: {why}; check that it exists and is readable by this user", path.display())]
     Read {
         /// The setting that names the file, such as `ca_file`.
         what: &'static str,
@@ -18,7 +18,7 @@ pub enum TlsError {
         why: String,
     },
     /// The file exceeds the size limit.
-    #[error("the {what} {} is larger than {max_bytes} bytes; see whether it is the right file", path.display())]
+    #[error("the {what} {} is larger than {max_bytes} bytes; check that it is the right file", path.display())]
     Size {
         /// The setting that names the file.
         what: &'static str,
@@ -41,6 +41,6 @@ pub enum TlsError {
     #[error("tls: {0}")]
     Missing(&'static str),
     /// A certificate or key could not be generated.
-    #[error("make a certificate: {0}")]
+    #[error("create a certificate: {0}")]
     Make(String),
 }

@@ -110,14 +110,14 @@ fn of_alert(alert: AlertDescription) -> Fault {
             "it is signed by a CA that the other agent does not trust"
         }
         AlertDescription::CertificateExpired => {
-            "it is expired or not yet valid by the other agent's clock; renew it, or set the \
+            "it is expired or not yet valid by the other agent's clock; renew it, or correct the \
              clock"
         }
         AlertDescription::BadCertificate => {
             "it has the wrong name or is damaged; a server's certificate must be for \
              server.<datacenter>.consul"
         }
-        AlertDescription::UnsupportedCertificate => "it was made for another use",
+        AlertDescription::UnsupportedCertificate => "it was issued for another purpose",
         AlertDescription::CertificateUnknown | AlertDescription::CertificateRevoked => {
             "no reason was given"
         }
@@ -138,18 +138,18 @@ fn certificate(why: &CertificateError) -> String {
             expected,
             presented,
         } => format!(
-            "it has to be for {}, and is for {}",
+            "it must be valid for {}, but is for {}",
             expected.to_str(),
             names(presented)
         ),
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "it has expired; renew it, or set the clock".to_owned()
+            "it has expired; renew it, or correct the clock".to_owned()
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "it is not valid yet; set the clock".to_owned()
+            "it is not valid yet; correct the clock".to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "it was made for another use: a client certificate cannot be used by a server"
+            "it was issued for another purpose: a client certificate cannot be used by a server"
                 .to_owned()
         }
         other => other.to_string(),

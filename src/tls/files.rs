@@ -58,10 +58,10 @@ pub(super) fn certificates(
         Ok(_none) => Err(content(
             what,
             path,
-            "has no certificate in PEM form (-----BEGIN CERTIFICATE-----); see whether it is the \
+            "has no certificate in PEM format (-----BEGIN CERTIFICATE-----); check that it is the \
              right file",
         )),
-        Err(_damaged) => Err(content(what, path, "is damaged PEM; create it again")),
+        Err(_damaged) => Err(content(what, path, "is not valid PEM; regenerate it")),
     }
 }
 
@@ -80,7 +80,7 @@ fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
     files.retain(|file| file.is_file());
     files.sort();
     if files.is_empty() {
-        return Err(content(what, path, "is a folder without files"));
+        return Err(content(what, path, "is a directory with no files"));
     }
     Ok(files)
 }
@@ -105,7 +105,7 @@ pub(super) fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
             content(
                 CA,
                 path,
-                "has a certificate that cannot be read; create it again",
+                "has a certificate that cannot be parsed; regenerate it",
             )
         })?;
     }
@@ -120,7 +120,7 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         content(
             WHAT,
             path,
-            "has no key in PEM form that is not encrypted (-----BEGIN PRIVATE KEY-----); see whether \
+            "has no key in unencrypted PEM format (-----BEGIN PRIVATE KEY-----); check that \
              it is the right file",
         )
     })

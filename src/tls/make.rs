@@ -138,7 +138,7 @@ impl Wish {
             let name = name
                 .as_str()
                 .try_into()
-                .map_err(|_unfit| TlsError::Make(format!("{name:?} cannot be a DNS name")))?;
+                .map_err(|_unfit| TlsError::Make(format!("{name:?} is not a valid DNS name")))?;
             params.subject_alt_names.push(SanType::DnsName(name));
         }
         let own = [IpAddr::from([127, 0, 0, 1])];

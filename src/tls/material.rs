@@ -173,12 +173,12 @@ pub(super) fn identity_error(
         Error::InvalidCertificate(_) => content(
             "cert_file",
             &cert,
-            "has a certificate that cannot be read; create it again",
+            "has a certificate that cannot be parsed; regenerate it",
         ),
         _no_word_of_the_key => content(
             "key_file",
             &key,
-            "has a key of a kind that is not supported; ECDSA P-256, P-384, Ed25519 and RSA are",
+            "has an unsupported key type; use ECDSA P-256, P-384, Ed25519 or RSA",
         ),
     }
 }

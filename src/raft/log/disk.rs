@@ -272,7 +272,7 @@ fn check_holes(dir: &Path, log: &RaftLog<LogTypes>) -> Result<(), LogError> {
     let end = next_index(state.last().map(|id| id.0));
     let is_there = |from: u64, to: u64| log.read(from, to).next().is_some();
     let hole = if first < end && !is_there(first, first.saturating_add(1)) {
-        format!("entry {first} is not there")
+        format!("entry {first} is missing")
     } else if is_there(end, u64::MAX) {
         format!(
             "its files are not in order: it should end before entry {end} but has later entries"

@@ -52,7 +52,7 @@ pub enum LogError {
     },
     /// Part of the log is missing.
     #[error(
-        "the raft log in {path} has a hole: {hole}; bring the missing file back, or {}",
+        "the raft log in {path} has a gap: {hole}; restore the missing file, or {}",
         WIPE_ADVICE
     )]
     Hole {
@@ -89,7 +89,7 @@ pub enum LogError {
     },
     /// Snapshots exist but the log is missing, so this server's vote is lost too.
     #[error(
-        "snapshots exist, but the raft log in {path} is gone; bring it back, or {}",
+        "snapshots exist, but the raft log in {path} is missing; restore it, or {}",
         WIPE_ADVICE
     )]
     Gone {
@@ -109,8 +109,8 @@ impl LogError {
 }
 
 /// The remedy when a server has lost data that other servers still have.
-const WIPE_ADVICE: &str = "empty the whole data directory, and the server comes back as a new \
-    one and gets its state from the others";
+const WIPE_ADVICE: &str = "empty the whole data directory to rejoin as a new server and \
+    replicate the state from the leader";
 
 fn index(index: Option<u64>) -> String {
     index.map_or_else(String::new, |index| format!(" (index {index})"))

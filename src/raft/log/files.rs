@@ -100,7 +100,7 @@ fn describe(error: &io::Error) -> &'static str {
     if error.to_string().contains("checksum") {
         "the checksum of the record does not match"
     } else if error.kind() == io::ErrorKind::UnexpectedEof {
-        "the rest of it is missing"
+        "the record is truncated"
     } else {
         "the data is not a raft log record"
     }

@@ -316,7 +316,7 @@ pub(super) fn drop_entries(dir: &Path, own: RaftId, upto: LogId) -> Result<(), L
 async fn wait_synced(synced: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     synced
         .await
-        .map_err(|_dropped| io::Error::other("the raft log's writer ended"))?
+        .map_err(|_dropped| io::Error::other("the raft log's writer thread exited"))?
 }
 
 /// The index after an entry; 0 for `None`.

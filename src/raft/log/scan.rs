@@ -71,7 +71,7 @@ impl Scan {
             None => Ok(()),
             Some((want, _)) => Err(LogError::Hole {
                 path: dir.to_owned(),
-                hole: format!("entry {want} is not there"),
+                hole: format!("entry {want} is missing"),
             }),
         }
     }

@@ -133,6 +133,6 @@ impl Callback for WriteCallback {
 
 impl Drop for WriteCallback {
     fn drop(&mut self) {
-        self.complete(Err(io::Error::other("its writer ended")));
+        self.complete(Err(io::Error::other("the writer thread exited")));
     }
 }

@@ -173,7 +173,7 @@ impl Client {
             };
             if have <= offset {
                 if restarted {
-                    return Err(unreadable("peer does not keep the pieces of a snapshot"));
+                    return Err(unreadable("snapshot transfer is making no progress"));
                 }
                 restarted = true;
             }
@@ -279,5 +279,5 @@ fn unreadable(reason: impl ToString) -> RPCError<TypeConfig> {
 }
 
 fn unexpected() -> RPCError<TypeConfig> {
-    unreadable("peer sent an answer of the wrong type")
+    unreadable("peer sent a response of the wrong type")
 }

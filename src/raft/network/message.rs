@@ -93,7 +93,7 @@ pub(super) fn decode<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, String> {
     check_size(bytes.len())?;
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
-        Ok((_, rest)) => Err(format!("{} bytes too many", rest.len())),
+        Ok((_, rest)) => Err(format!("{} unexpected trailing bytes", rest.len())),
         Err(error) => Err(error.to_string()),
     }
 }

@@ -60,9 +60,9 @@ pub enum SnapshotError {
     /// Entries are missing between the newest readable snapshot and the start of the log. Unless a
     /// newer snapshot file is put back, this server must be wiped and rejoin the cluster.
     #[error(
-        "the raft log in {} begins after index {purged} and no snapshot in {dir} reaches it{}; \
-         bring a snapshot back, or empty the whole data directory, and the server comes back as a \
-         new one and gets its state from the others",
+        "the raft log in {} begins after index {purged} and no snapshot in {dir} covers it{}; \
+         restore the snapshot file, or empty the whole data directory to rejoin as a new server \
+         and replicate the state from the leader",
         dir.with_file_name("log").display(),
         not_readable(damaged)
     )]
@@ -243,7 +243,7 @@ pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<ScanResult, Snap
                 break;
             }
             Err(error) => {
-                tracing::error!(path = %path.display(), %error, "snapshot not readable");
+                tracing::error!(path = %path.display(), %error, "failed to read snapshot");
                 damaged.push(path);
             }
         }

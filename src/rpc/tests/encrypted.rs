@@ -155,7 +155,7 @@ async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_tol
     let (there, here) = say(&pki.strict(CLIENT), &strict).await;
     assert!(there.contains("it has the wrong name"), "{there}");
     assert!(
-        here.contains("it has to be for server.dc1.consul, and is for"),
+        here.contains("it must be valid for server.dc1.consul, but is for"),
         "{here}"
     );
     assert!(here.contains("client.dc1.consul"), "{here}");
@@ -251,7 +251,7 @@ async fn every_file_that_cannot_be_used_is_named_with_what_to_do_and_no_byte_of_
         ..strict.clone()
     };
     let rows = [
-        (ca(pki.path("gone")), "gone", "see whether it is there"),
+        (ca(pki.path("gone")), "gone", "check that it exists"),
         (ca(large), "large", "right file"),
         (ca(pki.path("ca-key")), "ca-key", "has no certificate"),
         (cert(pki.path("ca-key")), "ca-key", "has no certificate"),
