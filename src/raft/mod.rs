@@ -24,7 +24,6 @@
 mod compaction;
 mod config;
 mod delays;
-mod ending;
 mod error;
 mod handle;
 mod lease;
@@ -36,6 +35,7 @@ mod network;
 pub mod offline;
 mod pace;
 mod read_batch;
+mod shutdown;
 mod snapshot;
 mod status;
 mod stores;

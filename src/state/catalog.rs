@@ -12,9 +12,9 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use super::change_indexes::Marks;
 use super::changes::{Changes, Topic};
 use super::key::Key;
-use super::marks::Marks;
 use super::{CheckEntry, ServiceEntry};
 use crate::types::{Check, Health, Locality, Service};
 

@@ -6,6 +6,7 @@
 
 mod autopilot;
 mod catalog;
+mod change_indexes;
 mod changes;
 mod command;
 mod coordinates;
@@ -15,7 +16,6 @@ mod kv;
 mod locking;
 mod locks;
 mod map;
-mod marks;
 mod nodes;
 #[cfg(test)]
 mod properties;

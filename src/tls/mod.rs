@@ -12,21 +12,21 @@
 
 mod caller;
 mod error;
+mod failures;
 mod fault;
 mod files;
 pub mod make;
 mod material;
 mod settings;
 mod stream;
-mod trouble;
 mod verify;
 
 pub use caller::Caller;
 pub use error::TlsError;
+pub use failures::Trouble;
 pub use fault::Fault;
 pub use settings::{MinVersion, Settings, server_name};
 pub use stream::{Accepted, TLS_FIRST_BYTE, alert, is_alert, linger};
-pub use trouble::Trouble;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -35,8 +35,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 
+use failures::Troubles;
 use material::Material;
-use trouble::Troubles;
 
 /// An agent's current TLS configuration. Clones share it.
 #[derive(Clone)]

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::super::config::Timers;
 use super::super::snapshot;
 use super::super::type_config::{Peer, Snapshot, TypeConfig, Vote};
-use super::book::AddressBook;
+use super::address_book::AddressBook;
 use super::message::{Envelope, Piece, Reply, Request, Transfer, decode, encode};
 use super::quorum::Quorum;
 use super::{Transport, TransportError};

@@ -4,8 +4,8 @@
 //! receiver enforce a size limit. openraft handles retries, pacing and batching, and the transport
 //! manages connections.
 
+mod address_book;
 mod assembly;
-mod book;
 mod client;
 mod inbox;
 mod message;
@@ -19,7 +19,7 @@ use futures_util::future::BoxFuture;
 use super::type_config::Peer;
 use crate::types::RaftId;
 
-pub(super) use book::AddressBook;
+pub(super) use address_book::AddressBook;
 pub(super) use client::Connector;
 pub(super) use inbox::Inbox;
 pub(super) use quorum::Quorum;

@@ -1,12 +1,12 @@
 //! Whole raft nodes in one process, over a transport that can be cut.
 
+mod bootstrap;
 mod durability;
-mod ending;
 mod faults;
-mod founding;
 mod offline;
 mod peers;
 mod reading;
+mod shutdown;
 mod timing;
 
 use std::collections::{BTreeMap, HashMap, HashSet};

@@ -34,10 +34,10 @@ fn agent(number: u8, cluster: Option<u128>) -> (Identity, watch::Sender<Option<C
 }
 
 mod bounds;
-mod door;
 mod encrypted;
 mod exchange;
 mod faults;
+mod handshake;
 
 /// A service that does what the request says, and by default echoes it.
 #[derive(Default)]
