@@ -73,7 +73,7 @@ pub(super) fn create(dir: &Path) -> Result<(), DataDirError> {
         .try_for_each(|above| sync_dir(or_current_dir(above)))
 }
 
-/// Maps the empty path, which is the parent of a one-component relative path, to `.`.
+/// Replaces an empty path with `.`. The parent of a relative path such as `data` is empty.
 fn or_current_dir(path: &Path) -> &Path {
     if path.as_os_str().is_empty() {
         Path::new(".")

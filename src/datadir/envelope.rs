@@ -16,7 +16,7 @@ use super::disk::BYTES_MAX;
 /// The current format version.
 const FORMAT: u8 = 1;
 
-/// Encodes a value as a record.
+/// Serializes a value and prepends the format version and a checksum.
 pub(super) fn wrap<T: Serialize>(path: &Path, value: &T) -> Result<Vec<u8>, DataDirError> {
     let unwritable = |why| DataDirError::Unwritable {
         path: path.to_owned(),

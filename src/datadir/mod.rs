@@ -43,11 +43,11 @@ const NODE_ID: &str = "node-id";
 const RAFT_ID: &str = "raft-id";
 /// The subdirectory with the raft log and snapshots.
 const RAFT: &str = "raft";
-/// The record that stores the latest [`DataDir::generation`].
+/// The record that stores the generation, a number that increases with every start.
 const GENERATION: &str = "generation";
 /// The record that stores the last known servers.
 const PEERS: &str = "peers";
-/// The record that stores whether the agent has left the cluster since `PEERS` was written.
+/// The record that stores whether the agent has left the cluster and not rejoined since.
 const LEFT: &str = "left";
 
 /// A member's node id and last known gossip address.
@@ -176,8 +176,8 @@ impl DataDir {
         Ok(id)
     }
 
-    /// Returns the stored raft id, or generates and stores a new id. A raft log must never be used
-    /// under a new id, so no id is generated if a log already exists.
+    /// Returns the stored raft id, or generates and stores a new one. Fails if the id is missing
+    /// but a raft log exists, because a log must never be used under a new id.
     ///
     /// # Errors
     ///
@@ -235,9 +235,9 @@ impl DataDir {
         Ok(self.load(PEERS)?.unwrap_or_default())
     }
 
-    /// Stores the servers and their addresses, so that a restarted agent finds them even if
-    /// discovery through `retry_join` fails. Skips the write if nothing changed. Also clears the
-    /// record of a leave, because the agent is a member again.
+    /// Stores the servers' addresses, so that a restarted agent finds them even if `retry_join`
+    /// fails. Skips the write if nothing changed. Also undoes `store_left`, because the agent is a
+    /// member again.
     ///
     /// # Errors
     ///

@@ -12,8 +12,8 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-/// Enums that occur in many formats. All their variants are sampled only when the enum is the
-/// top-level type; when nested, only the first variant is used.
+/// Enums that are nested in many formats. To avoid repeating all their variants in every golden
+/// file, only the first variant is sampled unless the enum is the top-level type.
 const PINNED_ALONE: [&str; 4] = ["Command", "Health", "IpAddr", "SocketAddr"];
 
 /// Maps each field path to the index of the variant to generate there.

@@ -40,15 +40,15 @@ fn holder(port: u16) -> Option<String> {
         .map(|inode| format!("socket:[{inode}]"))
         .collect();
     let processes = fs::read_dir("/proc").ok()?.flatten();
-    let mut numbers = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    numbers.find_map(|number: u32| {
-        let mut files = fs::read_dir(format!("/proc/{number}/fd")).ok()?.flatten();
+    let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.find_map(|pid: u32| {
+        let mut files = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
         let is_holder = files.any(|file| {
             let link = fs::read_link(file.path()).unwrap_or_default();
             links.iter().any(|one| link.as_os_str() == one.as_str())
         });
-        let name = fs::read_to_string(format!("/proc/{number}/comm")).ok()?;
-        is_holder.then(|| format!("used by {} (pid {number})", name.trim()))
+        let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
+        is_holder.then(|| format!("used by {} (pid {pid})", name.trim()))
     })
 }
 
@@ -57,8 +57,9 @@ fn holder(port: u16) -> Option<String> {
 fn inode(line: &str, port: u16) -> Option<&str> {
     let columns: Vec<&str> = line.split_whitespace().collect();
     let (_, digits) = columns.get(1)?.rsplit_once(':')?;
-    let is_it = u16::from_str_radix(digits, 16) == Ok(port) && columns.get(3) == Some(&LISTENING);
-    columns.get(9).copied().filter(|_| is_it)
+    let is_match =
+        u16::from_str_radix(digits, 16) == Ok(port) && columns.get(3) == Some(&LISTENING);
+    columns.get(9).copied().filter(|_| is_match)
 }
 
 #[cfg(test)]
@@ -72,15 +73,15 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
         let error = TcpListener::bind(addr).unwrap_err();
-        let told = why_not_bound(addr, error).to_string();
+        let message = why_not_bound(addr, error).to_string();
         let own = format!("(pid {})", std::process::id());
-        assert!(told.ends_with(&own), "{told}");
+        assert!(message.ends_with(&own), "{message}");
         let elsewhere = "192.0.2.1:0".parse().unwrap();
         let error = io::ErrorKind::AddrNotAvailable.into();
-        let told = why_not_bound(elsewhere, error).to_string();
+        let message = why_not_bound(elsewhere, error).to_string();
         assert!(
-            told.contains("this machine has ") && told.contains("127.0.0.1"),
-            "{told}"
+            message.contains("this machine has ") && message.contains("127.0.0.1"),
+            "{message}"
         );
     }
 }

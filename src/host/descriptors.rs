@@ -9,8 +9,8 @@ use tracing::debug;
 
 use super::LogLimiter;
 
-/// The file descriptors are split three ways: the API, incoming connections from other agents, and
-/// everything that must never run short (gossip, outgoing connections and files).
+/// The file descriptor limit is divided into this many equal shares. The API gets one, and incoming
+/// agent connections get another. The last is reserved for gossip, outgoing connections and files.
 const PARTS: u64 = 3;
 
 /// The minimum time between two log lines about failed accepts on a port.

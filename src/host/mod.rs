@@ -50,7 +50,7 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump backwards.
     fn now_ms(&self) -> u64;
 
-    /// The persistent storage of agents on this host; `None` to use the configured data directory.
+    /// A replacement for the data directory, such as a simulated disk. `None` on a real machine.
     fn store(&self) -> Option<Arc<dyn Store>>;
 }
 

@@ -29,11 +29,11 @@ impl Host for Real {
         socket.bind(addr)?;
         let socket = socket.listen(BACKLOG)?;
         let addr = socket.local_addr()?;
-        Ok(Box::new(Listening { socket, addr }))
+        Ok(Box::new(RealListener { socket, addr }))
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
-        async move { ready(TcpStream::connect(to).await?) }.boxed()
+        async move { without_nagle(TcpStream::connect(to).await?) }.boxed()
     }
 
     fn datagrams(&self, addr: SocketAddr) -> io::Result<Arc<dyn Datagrams>> {
@@ -41,7 +41,7 @@ impl Host for Real {
         sending.set_nonblocking(true)?;
         let addr = sending.local_addr()?;
         let receiving = UdpSocket::from_std(sending.try_clone()?)?;
-        Ok(Arc::new(Port {
+        Ok(Arc::new(RealDatagrams {
             sending,
             receiving,
             addr,
@@ -61,18 +61,18 @@ impl Host for Real {
 }
 
 /// Disables Nagle's algorithm, which would add 40 ms to small request-response exchanges.
-fn ready(stream: TcpStream) -> io::Result<Stream> {
+fn without_nagle(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))
 }
 
 #[derive(Debug)]
-struct Listening {
+struct RealListener {
     socket: TcpListener,
     addr: SocketAddr,
 }
 
-impl Listener for Listening {
+impl Listener for RealListener {
     fn addr(&self) -> SocketAddr {
         self.addr
     }
@@ -80,14 +80,14 @@ impl Listener for Listening {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         async {
             let (stream, from) = self.socket.accept().await?;
-            Ok((ready(stream)?, from))
+            Ok((without_nagle(stream)?, from))
         }
         .boxed()
     }
 }
 
 #[derive(Debug)]
-struct Port {
+struct RealDatagrams {
     /// The socket used for sending. It bypasses tokio, which would hold back the first datagrams
     /// until the socket is reported writable.
     sending: std::net::UdpSocket,
@@ -95,7 +95,7 @@ struct Port {
     addr: SocketAddr,
 }
 
-impl Datagrams for Port {
+impl Datagrams for RealDatagrams {
     fn addr(&self) -> SocketAddr {
         self.addr
     }

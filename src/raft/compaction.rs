@@ -9,9 +9,9 @@ use super::RaftConfig;
 use super::machine::{Machine, Published};
 use super::type_config::{LogId, TypeConfig};
 
-/// Limits write amplification: a snapshot waits for one new log entry per this many stored keys.
-/// With 400,000 keys a snapshot is taken every 50,000 entries. A smaller number would make the log
-/// longer and a restart slower.
+/// Makes snapshots rarer as the state grows: at least `keys / KEYS_PER_ENTRY` log entries lie
+/// between two snapshots. For example, with 400,000 keys a snapshot is taken every 50,000 entries.
+/// A smaller value would make the log longer and a restart slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
 /// Maximum snapshot interval, as a multiple of `snapshot_threshold`. The cap ensures that this

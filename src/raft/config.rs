@@ -53,8 +53,8 @@ use openraft::{Config, SnapshotPolicy};
 const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
-/// Minimum leader lease, in milliseconds. It covers two round trips of 75 ms. It equals the lease
-/// at `raft_multiplier` 2, so multiplier 1 tolerates stalls on a busy machine as well as 2 does.
+/// Minimum leader lease, in milliseconds: long enough for two round trips of 75 ms. Without this
+/// minimum, `raft_multiplier = 1` would give 100 ms, which a stall on a busy machine can exceed.
 const LEASE_MIN: u32 = 200;
 
 /// Backoff between attempts to reach an unresponsive peer. The delays are short because a refused
@@ -154,8 +154,8 @@ impl Timers {
         self.percent(50)
     }
 
-    /// How long a restarted voter grants no vote: the read lease that its previous leader may still
-    /// hold, plus a fifth for clock drift.
+    /// How long a voter refuses to vote after a restart. Its previous leader may still be serving
+    /// reads under a lease, so this is the read lease plus 20% for clock drift.
     pub(super) const fn restart(self) -> Duration {
         self.percent(60)
     }
@@ -188,8 +188,8 @@ impl Timers {
         self.percent(400)
     }
 
-    /// Deadline for a message with entries, including the peer's fsync. Longer than a heartbeat's
-    /// deadline, because giving up on a slow disk only makes it write the entries twice.
+    /// Timeout for an append request that carries entries, including the peer's fsync. It is longer
+    /// than the heartbeat timeout, because a retry would only make a slow disk write them twice.
     pub(super) const fn append_deadline(self) -> Duration {
         self.contact_timeout()
     }

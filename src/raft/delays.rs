@@ -22,7 +22,7 @@ pub(super) struct LockDelays {
 }
 
 impl LockDelays {
-    pub(super) fn note(&self, changes: &Changes) {
+    pub(super) fn record(&self, changes: &Changes) {
         if changes.lock_delays.is_empty() {
             return;
         }
@@ -37,7 +37,7 @@ impl LockDelays {
     }
 
     /// Whether the key's lock delay is still in effect.
-    pub(super) fn holds(&self, key: &str) -> bool {
+    pub(super) fn is_active(&self, key: &str) -> bool {
         let until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
         until.get(key).is_some_and(|until| *until > Instant::now())
     }

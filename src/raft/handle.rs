@@ -1,5 +1,4 @@
-//! The handle of a raft node: start, bootstrap, writes, reads and incoming messages. Shutdown is in
-//! `ending.rs`.
+//! The handle of a raft node: start, bootstrap, writes, reads and incoming messages.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,8 +31,8 @@ use crate::host::Storage;
 use crate::state::{Answer, Applied, Command, Query, State};
 use crate::types::RaftId;
 
-/// How long a leader waits for an entry to commit. An election takes a fifth of this time, so
-/// reaching the timeout means that the leader is partitioned from its quorum.
+/// How long a leader waits for an entry to commit. This is long enough for five elections, so a
+/// timeout suggests that the leader is partitioned from its quorum.
 pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The consistency that a read requires.
@@ -62,13 +61,13 @@ pub(super) struct Inner {
     book: Arc<AddressBook>,
     view: watch::Receiver<RaftView>,
     read_batches: ReadBatches,
-    /// The last term in which this node gave up leadership, plus one; 0 if it never did. Lease
-    /// reads are disabled in that term; see [`lease`].
+    /// Lease reads are disabled in all terms below this one. Starts at 0, and is set to the current
+    /// term plus one when this node gives up leadership.
     revoked: AtomicU64,
     pub(super) stopping: AtomicBool,
     /// Signals that the log has failed and accepts no more writes.
     pub(super) log_failure: Option<Failure>,
-    /// Signals that a vote has been persisted since this node started.
+    /// Becomes true once this node has written a vote to disk since it started.
     voted: watch::Receiver<bool>,
     /// Closes when the state machine is dropped.
     pub(super) machine_ended: Mutex<mpsc::Receiver<()>>,
@@ -119,7 +118,7 @@ impl Raft {
         let raft = Box::pin(starting)
             .await
             .map_err(|fatal| RaftError::restore(&root_cause(&fatal)))?;
-        quorum.follow(raft.metrics());
+        quorum.set_metrics(raft.metrics());
         let votes_from = began + wait_to_vote(&raft, timers).await?;
         let inbox = Arc::new(Inbox::new(own, raft.clone(), storage, votes_from));
         let pace = Pace {
@@ -290,7 +289,7 @@ impl Raft {
         self.inner.published.state()
     }
 
-    /// Watches for changes to [`Self::state`], made after this call, that affect the query.
+    /// Returns a watch that wakes when a later write may have changed the query's result.
     pub(crate) fn watch(&self, query: &Query) -> Watch {
         self.inner.published.watch(query)
     }
@@ -372,7 +371,7 @@ impl Raft {
     /// # Cancel safety
     /// The message may still take effect after the future is dropped.
     pub async fn handle(&self, payload: Bytes) -> Result<Bytes, HandleError> {
-        Box::pin(self.inner.inbox.take(payload)).await
+        Box::pin(self.inner.inbox.handle(payload)).await
     }
 
     /// Checks that a message decodes and is addressed to this raft node, without processing it.
@@ -383,10 +382,10 @@ impl Raft {
         self.inner.inbox.inspect(payload)
     }
 
-    /// Records a peer's current address; ignores nodes outside the configuration. Call it on every
-    /// server, leader or not, whenever a peer announces its address: when most addresses have
-    /// changed, this is the only way to regain a quorum. [`Self::update_peer`] updates the
-    /// configuration once there is a leader.
+    /// Redirects messages for a peer to its new address. Ignores nodes outside the configuration.
+    /// Call this on followers too, whenever a peer announces its address: if most servers have
+    /// moved, they cannot elect a leader otherwise. The leader later makes the address permanent
+    /// with [`Self::update_peer`].
     pub fn learn_address(&self, id: RaftId, addr: SocketAddr) {
         let metrics = self.inner.metrics.borrow_watched();
         if let Some(peer) = metrics.membership_config.get_node(&id) {

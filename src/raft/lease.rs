@@ -46,8 +46,7 @@ pub(super) fn is_expired(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> 
     metrics.state == ServerState::Leader && !is_acked_within(metrics, lease)
 }
 
-/// The age of this leader's latest quorum acknowledgement, if any, measured from when the
-/// acknowledged message was sent.
+/// Time since this leader sent the latest message that a quorum has acknowledged, if any.
 pub(super) fn since_quorum_ack(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
     if is_only_voter(metrics) {
         return Some(Duration::ZERO);

@@ -50,7 +50,7 @@ impl Published {
 
     /// Whether the key cannot be locked yet, because the session that held its lock ended recently.
     pub(super) fn is_lock_delayed(&self, key: &str) -> bool {
-        self.lock_delays.holds(key)
+        self.lock_delays.is_active(key)
     }
 
     pub(super) fn query(&self, query: &Query) -> (u64, Answer) {
@@ -157,7 +157,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 let applied = self.apply_one(entry, &mut changes).await;
                 answers.extend(responder.map(|responder| (responder, applied)));
             }
-            self.published.lock_delays.note(&changes);
+            self.published.lock_delays.record(&changes);
             self.published.publish(self.state.clone(), self.applied);
             self.published.watchers.wake(&changes);
             for (responder, applied) in answers {

@@ -30,8 +30,8 @@ pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {
     }
 }
 
-/// Counts this node's elections for telemetry, by sampling its raft status. A new term reveals an
-/// election that began and ended between two samples.
+/// Counts the elections that this node started and won, by sampling its raft status. It compares
+/// terms, so it also notices an election that began and ended between two samples.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     last_started: Option<u64>,

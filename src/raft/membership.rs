@@ -84,8 +84,8 @@ impl Raft {
         self.append(remove).await
     }
 
-    /// Writes a new address or name of a node into the configuration. The caller must have learned
-    /// it from that node. A wrong address is safe, because receivers reject messages meant for
+    /// Updates a node's address or name in the raft configuration. The new values must come from
+    /// that node itself. A wrong address is safe, because receivers reject messages meant for
     /// another raft id.
     ///
     /// # Errors

@@ -55,7 +55,7 @@ pub enum OfflineError {
     },
 }
 
-/// How much of the log goes into the snapshot that is written to recover from a lost quorum.
+/// Recovery from a lost quorum replaces log entries with a snapshot. This selects which entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
     /// The whole log, treating every entry as committed. Use this when the server becomes the only
@@ -155,7 +155,7 @@ pub fn write_snapshot(
     .map_err(|error| OfflineError::Refused {
         reason: error.to_string(),
     })?;
-    // Naming a server in the new configuration cancels its earlier removal.
+    // If an operator removed one of these servers earlier, allow it to be a member again.
     replay.state.readmit(peers.iter().map(|peer| peer.id));
     let meta = SnapshotMeta {
         last_log_id: end,

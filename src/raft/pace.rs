@@ -158,9 +158,9 @@ fn leads(node: &ServerMetrics) -> bool {
     node.borrow_watched().state == ServerState::Leader
 }
 
-/// This node's position in the election order; `None` if it is not a voter. If this node has heard
-/// from a leader since startup (`has_leader`), that leader is left out of the order, because the
-/// election is meant to replace it.
+/// Voters take turns to start elections. Returns this node's turn, or `None` if it is not a voter.
+/// `has_leader` is true if this node has heard from a leader since startup. That leader gets no
+/// turn, because the election is meant to replace it.
 fn election_slot(node: &ServerMetrics, has_leader: bool) -> Option<ElectionSlot> {
     let node = node.borrow_watched();
     let membership = &node.membership_config;

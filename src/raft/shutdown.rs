@@ -30,12 +30,13 @@ impl Raft {
     }
 
     async fn ended(&self) -> String {
-        // This channel closes with openraft's core, and does not wake on every heartbeat.
+        // Detect the exit of openraft's core task by waiting for this channel to close. Unlike the
+        // full metrics, it does not wake us on every heartbeat.
         let mut server = self.inner.raft.server_metrics();
         let core_ended = async { while server.changed().await.is_ok() {} };
         let machine_ended = async { self.inner.machine_ended.lock().await.recv().await };
-        // Prefer the most specific reason: the log's error names the file, and the error of
-        // openraft's core explains why the state machine ended.
+        // If several parts have failed, report the most useful error. The log comes first, because
+        // its error names the file. The state machine comes last, because it gives no reason.
         let ended = tokio::select! {
             biased;
             reason = LogStore::failed(self.inner.log_failure.clone()) => return reason,
@@ -74,9 +75,9 @@ impl Raft {
     /// handle. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Release);
-        // Run in a separate task: openraft panics here if raft has failed and a caller was
-        // cancelled while waiting for the reason. That panic would end the process without
-        // reporting the real failure.
+        // Shut down in a separate task to contain a panic, which would end the process without
+        // reporting the real failure. openraft panics here if raft has failed and an earlier call
+        // was cancelled while it waited for the error.
         let raft = self.inner.raft.clone();
         match tokio::spawn(async move { raft.shutdown().await }).await {
             Ok(Ok(())) => {}

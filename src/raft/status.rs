@@ -127,8 +127,9 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
-    /// How long a leader may be silent, or lack a quorum, before it is no longer reported. openraft
-    /// would name the last leader forever, because the term does not advance without a quorum.
+    /// The status shows no leader once the leader has been silent, or without a quorum, for this
+    /// long. openraft itself keeps reporting a dead leader until a new term begins, which needs a
+    /// quorum.
     contact_timeout: Duration,
 }
 
@@ -209,7 +210,8 @@ impl StatusWatch {
     }
 }
 
-/// The part of [`Status`] that every request needs. Reading it allocates almost nothing.
+/// This node's role and its leader, which every API request needs. Cheaper to read than the whole
+/// [`Status`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Contact {
     pub(crate) state: ServerState,

@@ -59,8 +59,8 @@ async fn publish(
 ) {
     let mut elections = Elections::default();
     loop {
-        // Check this before reading the status. If the check passes, the status is then sure to
-        // include the latest change signalled by `server`.
+        // The status is built from `all`, which can lag behind `server`. Compare the two before
+        // reading the status, so that `is_current` is never true for an outdated status.
         let is_current = has_caught_up(&all, &server);
         let status = watch.status();
         elections.record(&status);

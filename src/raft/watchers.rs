@@ -28,8 +28,8 @@ struct Waiting {
     next_id: u64,
     by_topic: HashMap<Topic, Waiters>,
     by_prefix: HashMap<String, Waiters>,
-    /// The number of watched key prefixes of each length. A write looks up only those prefixes of
-    /// its key that have one of these lengths.
+    /// Maps a prefix length to the number of watched prefixes of that length. For example, if only
+    /// `a/` is watched, a write to `a/b/c` looks up only the first two bytes of its key.
     lengths: BTreeMap<usize, usize>,
 }
 

@@ -69,14 +69,14 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
     /// The declared length is out of bounds.
-    #[error("frame length {claimed} is not between {least} and {most}")]
+    #[error("frame length {claimed} is not between {min} and {max}")]
     Length {
         /// The length declared in the frame's header.
         claimed: usize,
         /// The length of a frame without payload.
-        least: usize,
+        min: usize,
         /// The length of a frame whose payload has the maximum allowed size.
-        most: usize,
+        max: usize,
     },
     /// The kind is not known.
     #[error("unknown frame kind {0}")]
@@ -121,16 +121,12 @@ impl FrameDecoder {
             return Ok(None);
         }
         let claimed = usize::try_from(front.get_u32()).unwrap_or(usize::MAX);
-        let least = HEAD_BYTES - LENGTH_BYTES;
-        let most = least.saturating_add(self.payload_bytes);
-        if (least..=most).contains(&claimed) {
+        let min = HEAD_BYTES - LENGTH_BYTES;
+        let max = min.saturating_add(self.payload_bytes);
+        if (min..=max).contains(&claimed) {
             Ok(Some(claimed))
         } else {
-            Err(FrameError::Length {
-                claimed,
-                least,
-                most,
-            })
+            Err(FrameError::Length { claimed, min, max })
         }
     }
 }
@@ -217,10 +213,10 @@ mod tests {
 
     #[test]
     fn a_claim_above_the_bound_is_refused_by_its_first_four_bytes() {
-        let most = u32::try_from(HEAD_BYTES - LENGTH_BYTES + (1 << 10)).unwrap();
+        let max = u32::try_from(HEAD_BYTES - LENGTH_BYTES + (1 << 10)).unwrap();
         let ask = |claim: u32| decode(&mut BytesMut::from(&claim.to_be_bytes()[..]));
-        assert!(ask(most).unwrap().is_none());
-        for claim in [most + 1, u32::MAX, 0, 24] {
+        assert!(ask(max).unwrap().is_none());
+        for claim in [max + 1, u32::MAX, 0, 24] {
             assert_eq!(
                 ask(claim).unwrap_err().kind(),
                 io::ErrorKind::InvalidData,

@@ -26,7 +26,8 @@ pub struct Party {
     pub datacenter: Datacenter,
     /// The agent's cluster, if it has joined one.
     pub cluster: Option<ClusterId>,
-    /// Tells restarts of the agent apart: its start time in milliseconds since 1970; 0 if unknown.
+    /// Distinguishes runs of the same agent: the process's start time in milliseconds since the
+    /// Unix epoch, or 0 if unknown.
     pub generation: u64,
 }
 
@@ -79,7 +80,7 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// A tally of contacts with agents that have a different cluster id, whichever side noticed.
+/// Counts the connections and requests that failed because the peer is in a different cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Conflicts {
     /// The number of connections and requests rejected for a cluster conflict since startup.

@@ -30,9 +30,8 @@ pub struct Limits {
     pub unsent_bytes: usize,
     /// Maximum number of outbound requests queued for one connection. Default 1,024.
     pub queued: usize,
-    /// Timeout for connecting. Default 2 s. TCP retransmits a lost SYN after 1 s (RFC 6298,
-    /// section 2) and again after 3 s, so reconnecting is faster than waiting for the second
-    /// retransmission.
+    /// Timeout for connecting. Default 2 s, which lets TCP retransmit a lost SYN once, after 1 s
+    /// (RFC 6298, section 2). The next retransmission would come at 3 s, so reconnecting is faster.
     pub connect: Duration,
     /// Timeout for reading the other side's handshake message after connecting. Default 5 s.
     pub hello: Duration,

@@ -22,8 +22,8 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// The size at which the table of pending requests is first cleared of cancelled requests. It is
-/// cleared again each time it doubles.
+/// Cancelled requests are removed from the table of pending requests whenever it has doubled in
+/// size, but not before it has this many entries.
 const SWEEP_MIN: usize = 64;
 
 /// A request that has left the queue and awaits its response.
@@ -195,9 +195,8 @@ impl<'a> Link<'a> {
         Ok(())
     }
 
-    /// Tracks whether our certificate is accepted. A connection cannot change its certificate, so
-    /// after a rejection the next request uses a new connection, which picks up a reloaded
-    /// certificate.
+    /// Records whether the peer accepts our certificate. After a rejection this connection is
+    /// closed, so that the next request reconnects and can present a reloaded certificate.
     fn track_tls_status(&mut self, answer: &Result<Bytes, RpcError>) {
         let tls = self.dialler.identity.tls();
         match answer {

@@ -209,9 +209,9 @@ impl<S: Service> Shared<S> {
         Ok(admitted.is_ok().then(|| (accepted, Arc::new(remote))))
     }
 
-    /// Detects whether the peer uses TLS, and performs the TLS handshake if so. If our TLS settings
-    /// do not allow the peer's choice, notifies the peer and fails. Returns the stream and the byte
-    /// already read from it, which starts the peer's RPC handshake message.
+    /// Detects whether the peer uses TLS, and performs the TLS handshake if so. If our settings do
+    /// not allow the peer's choice, notifies the peer and fails. Detection consumes the first byte
+    /// of the peer's RPC handshake, so that byte is returned with the stream.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
         let first = hello::first(&mut stream).await?;

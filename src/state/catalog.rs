@@ -12,7 +12,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use super::change_indexes::Marks;
+use super::change_indexes::ChangeIndexes;
 use super::changes::{Changes, Topic};
 use super::key::Key;
 use super::{CheckEntry, ServiceEntry};
@@ -39,8 +39,8 @@ pub(super) struct Catalog {
     checks_of: OrdMap<(Key, Key, Key), ()>,
     services_index: u64,
     checks_index: u64,
-    by_service: Marks,
-    by_node: Marks,
+    by_service: ChangeIndexes,
+    by_node: ChangeIndexes,
 }
 
 /// Node attributes that [`NodeRecord`](super::NodeRecord) has no fields for.
@@ -78,8 +78,8 @@ impl Catalog {
         true
     }
 
-    /// Marks a node's services and checks as changed after the node was written, because queries
-    /// return them together with the node.
+    /// Wakes the blocking queries affected by a write to a node. These include queries for its
+    /// services and checks, because their results contain data of the node.
     pub(super) fn node_changed(&mut self, index: u64, name: &str, changes: &mut Changes) {
         let node = &lower(name);
         let old = self.names.insert(node.clone(), Key::from(name));

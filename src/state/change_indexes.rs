@@ -6,16 +6,17 @@ use serde::{Deserialize, Serialize};
 use super::key::Key;
 
 /// Maps the name of a service or node to the raft index of its last change, for blocking queries.
-/// Every removed name reports the index of the latest removal, so a name's index never decreases.
+/// Removed names are not stored. They all report the index of the latest removal, so that a name's
+/// index never decreases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Marks {
+pub(super) struct ChangeIndexes {
     #[serde(with = "super::map")]
     by_name: OrdMap<Key, u64>,
     /// Index of the latest removal.
     gone: u64,
 }
 
-impl Marks {
+impl ChangeIndexes {
     pub(super) fn set(&mut self, index: u64, name: &Key) {
         self.by_name.insert(name.clone(), index);
     }

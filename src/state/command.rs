@@ -98,10 +98,9 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the failure result if this command would lock a key during its lock delay, and
-    /// `None` otherwise. The lock delay is a waiting period after the previous holder's session has
-    /// ended. It depends on a clock, so the leader checks it before proposing the command, to keep
-    /// the state machine deterministic.
+    /// Returns the failure to report if this command would lock a key too soon after the previous
+    /// holder's session ended (the lock delay). The leader checks this before proposing the
+    /// command, because the state machine must be deterministic and cannot read a clock.
     pub(crate) fn refusal_by_lock_delay(
         &self,
         is_delayed: impl Fn(&str) -> bool,

@@ -129,8 +129,8 @@ impl Kv {
         self.content(key).map_or(self.index, |row| row.modify_index)
     }
 
-    /// Raft index of the last write or delete under the prefix. Falls back to the index of the
-    /// whole key-value store if the prefix is empty or no change under it is on record.
+    /// Raft index of the last write or delete under the prefix. If the prefix is empty, or has
+    /// neither keys nor tombstones, returns the index of the last change to any key.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         if prefix.is_empty() {
             return self.index;

@@ -88,9 +88,9 @@ impl Nodes {
         self.index
     }
 
-    /// Finds a node by id. A linear scan is enough: ids are looked up when a node is added, renamed
-    /// or removed, which is rare compared with unchanged registrations. The all-zero id means "no
-    /// id" and matches nothing; agents always have an id.
+    /// Finds a node by id. The all-zero id, which nodes without an agent may have, matches nothing.
+    /// A linear scan is fast enough, because most registrations change nothing and skip this
+    /// lookup.
     fn by_id(&self, id: NodeId) -> Option<(&Key, &NodeEntry)> {
         let mut known = self.rows.iter();
         let found = known.find(|(_, entry)| entry.record.id == id);

@@ -106,9 +106,9 @@ impl State {
         raft_index.saturating_add(self.tables.restores.offset)
     }
 
-    /// The minimum index to report for a query. This is the index of the last restore, which may
-    /// have changed any result. A read of an existing key is exempt, because clients pass the
-    /// returned index to `cas`, so it must equal the key's modify index.
+    /// The minimum index to report for a query. A restore may change any result, so this is
+    /// normally the index of the last restore. A read of an existing key is exempt: it must report
+    /// the key's own modify index, which clients pass to `cas`.
     pub(super) fn index_floor(&self, query: &Query) -> u64 {
         match (self.tables.restores.index, query) {
             (0, _) => 1,

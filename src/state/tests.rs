@@ -1,4 +1,4 @@
-//! The rules of the state one by one.
+//! Example-based tests of commands and queries.
 
 use bytes::Bytes;
 
@@ -40,7 +40,7 @@ pub(super) fn register(id: u128, name: &str, last_byte: u8) -> Command {
     })
 }
 
-/// Registers a node without an id, and what is on it.
+/// Registers a node without an id, along with its service and checks.
 pub(super) fn on_node(node: &str, service: Option<Service>, checks: Vec<Check>) -> Command {
     Command::Register(vec![Registration {
         node: NodeInfo {

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Maximum number of tombstones; they use under a megabyte with typical keys. Beyond it, half of
-/// them are pruned at once. That keeps pruning rare, which matters because it raises the query
-/// index even of prefixes that did not change.
+/// Maximum number of tombstones; under a megabyte with typical keys. Pruning raises the query index
+/// even of prefixes that did not change. To keep that rare, half of the tombstones are pruned at
+/// once.
 pub(super) const TOMBSTONES_MAX: usize = 8_192;
 
 /// Raft indexes of deletes, by the key or the prefix that was deleted.

@@ -10,7 +10,7 @@ use super::Fault;
 use crate::host::{LogLimiter, Refusal};
 use crate::types::Reason;
 
-/// How many faults are kept. The oldest is dropped first.
+/// Maximum number of TLS failures to remember. The oldest is dropped first.
 const KEPT_MAX: usize = 64;
 
 /// A connection that failed because of TLS.
@@ -27,7 +27,7 @@ pub struct Trouble {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Troubles {
+pub(super) struct RecentFailures {
     kept: Mutex<Vec<Trouble>>,
     log: Mutex<LogLimiter<LogKey>>,
 }
@@ -36,8 +36,8 @@ pub(super) struct Troubles {
 /// the connection was incoming, and the failure.
 type LogKey = (IpAddr, bool, Fault);
 
-impl Troubles {
-    pub(super) fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
+impl RecentFailures {
+    pub(super) fn record(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
         let now = Instant::now();
         {
             let mut kept = lock(&self.kept);
@@ -71,7 +71,7 @@ impl Troubles {
     }
 
     /// Clears the fault of outgoing connections to this address.
-    pub(super) fn well(&self, addr: SocketAddr) {
+    pub(super) fn clear_outgoing(&self, addr: SocketAddr) {
         lock(&self.kept).retain(|one| one.is_caller || one.addr != addr);
     }
 
@@ -85,12 +85,12 @@ impl Troubles {
 /// Whether the recorded failure `one` has this peer and direction. Incoming connections are
 /// compared by IP only, because their source port changes.
 fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
-    let is_there = if is_caller {
+    let is_same_peer = if is_caller {
         one.addr.ip() == addr.ip()
     } else {
         one.addr == addr
     };
-    one.is_caller == is_caller && is_there
+    one.is_caller == is_caller && is_same_peer
 }
 
 /// Locks a mutex, ignoring poisoning. Hold the guard only for a lookup or an update, never across

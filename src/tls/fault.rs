@@ -57,7 +57,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The TLS fault behind an I/O error, if any.
+    /// Extracts the TLS failure from an I/O error; `None` if the error is unrelated to TLS.
     pub fn of_io(error: &io::Error) -> Option<Self> {
         let inner = error.get_ref()?;
         inner.downcast_ref::<Error>().map(Self::of)
@@ -65,8 +65,8 @@ impl Fault {
 
     /// Parses an RPC rejection written by [`Self::as_refusal`]; `None` if it is unrelated to TLS.
     pub fn of_refusal(reason: &str) -> Option<Self> {
-        let told = reason.strip_prefix(CODE)?.trim_start_matches(": ");
-        Some(Self::Ours(told.to_owned()))
+        let message = reason.strip_prefix(CODE)?.trim_start_matches(": ");
+        Some(Self::Ours(message.to_owned()))
     }
 
     /// Formats the fault as an RPC rejection, which the peer parses with [`Self::of_refusal`].
@@ -101,7 +101,7 @@ impl Fault {
 
 /// Explains an alert that the other side sent.
 fn of_alert(alert: AlertDescription) -> Fault {
-    let told = match alert {
+    let message = match alert {
         AlertDescription::CertificateRequired => {
             "a certificate is required; set cert_file and key_file in this agent's tls block"
         }
@@ -123,7 +123,7 @@ fn of_alert(alert: AlertDescription) -> Fault {
         }
         other => return Fault::Handshake(format!("it sent the alert {other:?}")),
     };
-    Fault::Ours(told.to_owned())
+    Fault::Ours(message.to_owned())
 }
 
 fn certificate(why: &CertificateError) -> String {

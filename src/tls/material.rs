@@ -175,7 +175,7 @@ pub(super) fn identity_error(
             &cert,
             "has a certificate that cannot be parsed; regenerate it",
         ),
-        _no_word_of_the_key => content(
+        _may_quote_the_key => content(
             "key_file",
             &key,
             "has an unsupported key type; use ECDSA P-256, P-384, Ed25519 or RSA",

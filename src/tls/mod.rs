@@ -35,14 +35,14 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 
-use failures::Troubles;
+use failures::RecentFailures;
 use material::Material;
 
 /// An agent's current TLS configuration. Clones share it.
 #[derive(Clone)]
 pub struct Tls {
     material: Arc<ArcSwap<Material>>,
-    troubles: Arc<Troubles>,
+    failures: Arc<RecentFailures>,
 }
 
 impl Default for Tls {
@@ -64,7 +64,7 @@ impl Tls {
     fn of(material: Material) -> Self {
         Self {
             material: Arc::new(ArcSwap::from_pointee(material)),
-            troubles: Arc::default(),
+            failures: Arc::default(),
         }
     }
 
@@ -100,17 +100,17 @@ impl Tls {
     /// Remembers a TLS failure so that the agent can explain why it is not ready, and logs it with
     /// a rate limit. `is_caller` is true if the peer opened the connection.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
-        self.troubles.note(addr, is_caller, fault);
+        self.failures.record(addr, is_caller, fault);
     }
 
     /// Forgets the TLS failure of outgoing connections to `addr`, after a request to it succeeded.
     pub fn well(&self, addr: SocketAddr) {
-        self.troubles.well(addr);
+        self.failures.clear_outgoing(addr);
     }
 
     /// The TLS failures with peers that are no older than `within`, newest first.
     pub fn troubles(&self, within: Duration) -> Vec<Trouble> {
-        self.troubles.within(within)
+        self.failures.within(within)
     }
 }
 

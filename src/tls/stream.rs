@@ -103,9 +103,9 @@ impl Material {
             return true;
         }
         let (_, session) = stream.get_ref();
-        let own = session.peer_certificates().and_then(<[_]>::first);
+        let leaf = session.peer_certificates().and_then(<[_]>::first);
         let is_for = |name: &ServerName<'_>| {
-            let parsed = own.and_then(|own| ParsedCertificate::try_from(own).ok());
+            let parsed = leaf.and_then(|leaf| ParsedCertificate::try_from(leaf).ok());
             parsed.is_some_and(|parsed| verify_server_name(&parsed, name).is_ok())
         };
         self.server_name.as_ref().is_some_and(is_for)
@@ -127,11 +127,11 @@ pub const fn is_alert(first: u8) -> bool {
 /// Drains the stream before it is closed. Closing a socket with unread bytes resets the connection,
 /// and the other side could lose our last message.
 pub async fn linger(stream: &mut Stream) {
-    let heard = async {
+    let drain = async {
         stream.shutdown().await?;
         let mut rest = stream.take(LINGER_BYTES);
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
     };
     // The connection is closed whatever the result.
-    drop(timeout(LINGER, heard).await);
+    drop(timeout(LINGER, drain).await);
 }

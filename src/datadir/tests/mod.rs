@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// A directory that does not exist yet, in one that goes away with the test.
+/// A path that does not exist yet, inside a temporary directory.
 fn fresh() -> (TempDir, PathBuf) {
     let root = TempDir::new().unwrap();
     let dir = root.path().join("a/b");
@@ -22,7 +22,7 @@ fn mode(path: &Path) -> u32 {
     path.metadata().unwrap().permissions().mode() & 0o777
 }
 
-/// Every file below a directory, with what it holds.
+/// The contents of every file under a directory.
 fn snapshot(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {

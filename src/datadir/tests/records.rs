@@ -55,7 +55,7 @@ fn a_crash_while_writing_leaves_the_old_record() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     open.store("x", &"old").unwrap();
-    // What a crash before the rename leaves.
+    // Simulate a crash before the temporary file was renamed.
     fs::write(dir.join("x.record.tmp"), b"hal").unwrap();
     assert_eq!(open.load::<String>("x").unwrap().unwrap(), "old");
     open.store("x", &"new").unwrap();

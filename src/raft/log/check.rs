@@ -26,7 +26,8 @@ type Tail = (LogFile, Vec<u8>, Contents);
 
 /// The result of inspecting the log directory.
 struct Examined {
-    /// The position up to which the log was synced, if the [`Mark`] file is readable.
+    /// How much of the log had been synced, according to the `synced` file; `None` if that file is
+    /// missing or invalid.
     mark: Option<Position>,
     /// The last file that contains a complete record.
     tail: Option<Tail>,

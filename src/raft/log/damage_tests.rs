@@ -265,7 +265,7 @@ async fn no_bit_flipped_in_the_last_record_makes_it_look_torn() {
     let (files, _) = synced().await;
     let [name] = wals(&files).try_into().unwrap();
     let bytes = &files[&name];
-    // The record of what is committed: its kind, two numbers, the checksum.
+    // The commit record consists of its type, two numbers and a checksum.
     for bit in (bytes.len() - 28) * 8..bytes.len() * 8 {
         let mut damaged = files.clone();
         damaged.get_mut(&name).unwrap()[bit / 8] ^= 1 << (bit % 8);

@@ -28,8 +28,8 @@ use super::writer::{LogTypes, Waiter, WriteCallback, Writes};
 use super::{LogBounds, LogError, next_index};
 use crate::types::RaftId;
 
-/// File size at which the log rolls over to a new file. This also limits memory use, because all
-/// entries of the current file are cached. The cache must fit a server's memory budget of 25 MiB.
+/// File size at which the log rolls over to a new file. All entries of the current file are cached,
+/// so this must stay well below a server's memory budget of 25 MiB.
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 /// Record count at which the log rolls over to a new file. A size limit alone is not enough,
 /// because each cached entry has a few hundred bytes of overhead.
@@ -64,18 +64,18 @@ impl DiskLog {
         };
         let settings = settings(dir_text);
         let locked = ChunkedWal::<RaftWalTypes<LogTypes>>::acquire_lock(&settings.wal);
-        let point = {
+        let position = {
             let _locked = locked.map_err(fail)?;
             check::prepare(dir, own)?
         };
         let opened = RaftLog::open(Arc::new(settings));
         let log = opened.map_err(|error| check::find_damage(dir).unwrap_or_else(|| fail(error)))?;
         check_holes(dir, &log)?;
-        let mark = Mark::open(dir, point).map_err(fail)?;
+        let mark = Mark::open(dir, position).map_err(fail)?;
         let mut opened = Self {
             log,
             writes: Arc::new(Writes::new(dir.to_owned(), mark)),
-            end: point.bytes,
+            end: position.bytes,
         };
         opened.check_owner(dir, own)?;
         Ok(opened)
@@ -86,8 +86,8 @@ impl DiskLog {
         match self.log.log_state().user_data {
             Some(Owner(owner)) if owner != own => Err(LogError::Foreign { path, owner, own }),
             Some(_) => Ok(()),
-            // The owner record needs no sync of its own: it reaches the disk before any later
-            // record.
+            // The log has no owner yet, so write this node's id. No fsync is needed, because the id
+            // reaches the disk before any later record does.
             None => self
                 .record(|log| log.save_user_data(Some(Owner(own))))
                 .and_then(|()| self.submit(false, Waiter::Nobody))
@@ -100,7 +100,7 @@ impl DiskLog {
         self.writes.failure()
     }
 
-    /// Appends records in memory.
+    /// Runs `records`, which adds records to the write buffer, and remembers the log's new end.
     fn record(
         &mut self,
         records: impl FnOnce(&mut RaftLog<LogTypes>) -> io::Result<Segment>,
@@ -112,11 +112,11 @@ impl DiskLog {
 
     /// Submits the buffered records to the writer thread, which reports the result to `waiter`.
     fn submit(&mut self, sync: bool, waiter: Waiter) -> io::Result<()> {
-        let point = sync.then(|| Position {
+        let position = sync.then(|| Position {
             bytes: self.end,
             last: self.log.log_state().last().map(|id| id.0),
         });
-        let synced = WriteCallback::new(waiter, point, Arc::clone(&self.writes));
+        let synced = WriteCallback::new(waiter, position, Arc::clone(&self.writes));
         let handed = self.log.flush(sync, Some(synced));
         handed.map_err(|error| self.writes.failed(&error))
     }
@@ -230,8 +230,8 @@ impl DiskLog {
 }
 
 impl Drop for DiskLog {
-    /// Syncs pending writes and updates the mark, so that the next start need not rewrite the last
-    /// file. A failure only means that the file is rewritten.
+    /// Syncs pending writes and records the synced position. A failure is harmless: the next start
+    /// then rewrites the last log file to make it durable.
     fn drop(&mut self) {
         if self.submit(true, Waiter::Nobody).is_ok() {
             let _synced_or_not = self.log.wait_worker_idle();

@@ -136,7 +136,7 @@ pub(super) fn read(bytes: &[u8]) -> Contents {
     };
     for read in records(bytes) {
         match read {
-            Ok(record) => note(&mut found, record),
+            Ok(record) => apply(&mut found, record),
             Err(damage) => {
                 found.end = damage.at;
                 found.damage = Some(damage);
@@ -146,7 +146,7 @@ pub(super) fn read(bytes: &[u8]) -> Contents {
     found
 }
 
-fn note(found: &mut Contents, record: Record) {
+fn apply(found: &mut Contents, record: Record) {
     match record {
         WALRecord::Action(RaftLogAction::Append(id, _)) => found.last = Some(id.0),
         WALRecord::Action(RaftLogAction::PurgeUpto(id)) => found.last = found.last.max(Some(id.0)),

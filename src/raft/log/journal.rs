@@ -50,12 +50,12 @@ impl JournalLog {
         &mut self,
         vote: &Vote,
     ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
-        self.note(Record::Vote(*vote))?;
+        self.write(Record::Vote(*vote))?;
         Ok(self.store.sync())
     }
 
     pub(super) fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        self.note(Record::Committed(committed))
+        self.write(Record::Committed(committed))
     }
 
     pub(super) fn append(
@@ -63,7 +63,7 @@ impl JournalLog {
         entries: impl IntoIterator<Item = Entry>,
         callback: IOFlushed<TypeConfig>,
     ) -> io::Result<()> {
-        self.note(Record::Entries(entries.into_iter().collect()))?;
+        self.write(Record::Entries(entries.into_iter().collect()))?;
         let synced = self.store.sync();
         tokio::spawn(async move { callback.io_completed(synced.await) });
         Ok(())
@@ -74,15 +74,15 @@ impl JournalLog {
         &mut self,
         keep: Option<LogId>,
     ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
-        self.note(Record::Truncated(keep))?;
+        self.write(Record::Truncated(keep))?;
         Ok(self.store.sync())
     }
 
     pub(super) fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        self.note(Record::Purged(upto))
+        self.write(Record::Purged(upto))
     }
 
-    fn note(&mut self, record: Record) -> io::Result<()> {
+    fn write(&mut self, record: Record) -> io::Result<()> {
         let bytes = postcard::to_allocvec(&record).map_err(io::Error::other)?;
         self.store.append(bytes)?;
         replay(&mut self.memory, record);

@@ -51,15 +51,15 @@ impl Mark {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let point = decode(&bytes);
-        if point.is_none() {
+        let position = decode(&bytes);
+        if position.is_none() {
             tracing::warn!(path = %path.display(), "ignoring unreadable raft log sync mark");
         }
-        Ok(point)
+        Ok(position)
     }
 
-    /// Opens or creates the file that records the log's synced position, writes `point` and syncs.
-    pub(super) fn open(dir: &Path, point: Position) -> io::Result<Self> {
+    /// Opens or creates the file, and durably records `position` as the synced end of the log.
+    pub(super) fn open(dir: &Path, position: Position) -> io::Result<Self> {
         let path = Self::path(dir);
         let file = OpenOptions::new()
             .write(true)
@@ -69,16 +69,15 @@ impl Mark {
             .open(&path)?;
         file.set_len(u64::try_from(LEN).unwrap_or(u64::MAX))?;
         let mark = Self { path, file };
-        mark.set(point)?;
+        mark.set(position)?;
         mark.file.sync_all()?;
         File::open(dir)?.sync_all()?;
         Ok(mark)
     }
 
-    /// Records `point` as the synced position, without an fsync. Fails if the file has been
-    /// unlinked, which means that the log was deleted while the server was running. Further writes
-    /// would be lost when the process exits.
-    pub(super) fn set(&self, point: Position) -> io::Result<()> {
+    /// Records `position` as synced, without an fsync. Fails if the file has been unlinked: the log
+    /// was then deleted while the server was running, and further writes would be lost on exit.
+    pub(super) fn set(&self, position: Position) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(
                 "{} was removed while the server was running",
@@ -86,17 +85,17 @@ impl Mark {
             );
             return Err(io::Error::new(io::ErrorKind::NotFound, text));
         }
-        self.file.write_all_at(&encode(point), 0)
+        self.file.write_all_at(&encode(position), 0)
     }
 }
 
-fn encode(point: Position) -> [u8; LEN] {
-    let (term, next) = point.last.map_or((0, 0), |last| {
+fn encode(position: Position) -> [u8; LEN] {
+    let (term, next) = position.last.map_or((0, 0), |last| {
         let next = last.index().saturating_add(1);
         (last.committed_leader_id().term, next)
     });
     let mut bytes = [0; LEN];
-    let numbers = [point.bytes, !point.bytes, term, !term, next, !next];
+    let numbers = [position.bytes, !position.bytes, term, !term, next, !next];
     for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
         place.copy_from_slice(&number.to_be_bytes());
     }
@@ -124,7 +123,7 @@ fn decode(bytes: &[u8]) -> Option<Position> {
 mod tests {
     use super::*;
 
-    fn point() -> Position {
+    fn position() -> Position {
         Position {
             bytes: 0x1234_5678,
             last: Some(LogId::new_term_index(3, 77)),
@@ -133,8 +132,8 @@ mod tests {
 
     #[test]
     fn a_mark_reads_back_and_no_flipped_bit_or_other_length_is_one() {
-        let bytes = encode(point());
-        assert_eq!(decode(&bytes), Some(point()));
+        let bytes = encode(position());
+        assert_eq!(decode(&bytes), Some(position()));
         assert_eq!(
             decode(&encode(Position::default())),
             Some(Position::default())
@@ -153,10 +152,10 @@ mod tests {
     fn a_mark_that_was_removed_takes_nothing_more() {
         let dir = tempfile::tempdir().unwrap();
         let mark = Mark::open(dir.path(), Position::default()).unwrap();
-        mark.set(point()).unwrap();
-        assert_eq!(Mark::read(dir.path()).unwrap(), Some(point()));
+        mark.set(position()).unwrap();
+        assert_eq!(Mark::read(dir.path()).unwrap(), Some(position()));
         fs::remove_file(Mark::path(dir.path())).unwrap();
-        let error = mark.set(point()).unwrap_err();
+        let error = mark.set(position()).unwrap_err();
         assert!(error.to_string().contains("removed"), "{error}");
         assert_eq!(Mark::read(dir.path()).unwrap(), None);
     }

@@ -62,7 +62,7 @@ struct Shared {
     log: Mutex<Kind>,
     /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
-    /// Dropped with the last user of the log; see [`Closed`].
+    /// Never used for sending. Dropping it tells [`Closed`] that the log is no longer in use.
     _open: mpsc::Sender<()>,
 }
 
@@ -270,8 +270,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 return Ok(());
             }
         }
-        // Let other tasks queue their writes, which then share the next append. tokio runs a woken
-        // task first, so openraft's core would otherwise handle every write on its own.
+        // Yield, so that other tasks can queue writes and the next append carries a batch. Without
+        // this, openraft's core would run as soon as one write wakes it, and append that alone.
         tokio::task::yield_now().await;
         Ok(())
     }

@@ -50,7 +50,7 @@ impl Scan {
             match read {
                 // A torn record must be the last. A record after it means that data is missing.
                 Ok(_) if torn.is_some() => return torn.take().map_or(Ok(()), Err),
-                Ok(record) => scan.take((file.begin, number), record),
+                Ok(record) => scan.apply((file.begin, number), record),
                 Err(damage) if damage.is_torn => torn = Some(damage.in_file(&file.path)),
                 Err(damage) => return Err(damage.in_file(&file.path)),
             }
@@ -111,7 +111,7 @@ impl Scan {
         })
     }
 
-    fn take(&mut self, location: Location, record: Record) {
+    fn apply(&mut self, location: Location, record: Record) {
         match record {
             WALRecord::Action(RaftLogAction::SaveVote(StoredVote(vote))) => self.vote = Some(vote),
             WALRecord::Action(RaftLogAction::Append(StoredLogId(id), _)) => {

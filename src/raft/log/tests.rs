@@ -16,7 +16,7 @@ use super::*;
 use crate::state::Command;
 use crate::types::{NodeId, RaftId};
 
-// The suite makes ids and peers of its own.
+// openraft's test suite constructs its own ids and peers.
 impl From<u64> for RaftId {
     fn from(number: u64) -> Self {
         Self::new(u128::from(number))
@@ -210,7 +210,7 @@ async fn a_log_cut_anywhere_in_its_last_entry_opens_without_it() {
     for end in whole..bytes.len() {
         let copy = tempfile::tempdir().unwrap();
         std::fs::write(copy.path().join(&name), &bytes[..end]).unwrap();
-        // No mark: as if the entry had not been synced.
+        // Without the sync mark, the entry looks as if it had never been synced.
         let (mut log, _closed) = LogStore::open(Some(copy.path()), OWN).unwrap();
         assert_eq!(
             log.bounds().unwrap().last,
@@ -255,7 +255,7 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
     (log.file_name(), std::fs::read(log.path()).unwrap())
 }
 
-/// A disk on which no sync ever ends.
+/// A disk whose syncs never complete.
 #[derive(Debug)]
 struct NeverSynced;
 

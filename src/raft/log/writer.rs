@@ -82,12 +82,12 @@ impl Writes {
     }
 }
 
-/// The callback that reports a write as durable. If dropped without being called, it reports a
-/// failure: the writer thread has ended, and openraft must not wait forever.
+/// The callback that reports a write as durable. If the writer thread exits and drops the callback,
+/// it reports a failure instead, so that openraft does not wait forever.
 pub(super) struct WriteCallback {
     waiter: Option<Waiter>,
     /// The position that is durable after this write; `None` if no sync was requested.
-    point: Option<Position>,
+    position: Option<Position>,
     writes: Arc<Writes>,
 }
 
@@ -99,10 +99,14 @@ pub(super) enum Waiter {
 }
 
 impl WriteCallback {
-    pub(super) const fn new(waiter: Waiter, point: Option<Position>, writes: Arc<Writes>) -> Self {
+    pub(super) const fn new(
+        waiter: Waiter,
+        position: Option<Position>,
+        writes: Arc<Writes>,
+    ) -> Self {
         Self {
             waiter: Some(waiter),
-            point,
+            position,
             writes,
         }
     }
@@ -111,8 +115,8 @@ impl WriteCallback {
         let Some(waiter) = self.waiter.take() else {
             return;
         };
-        let marked = result.and_then(|()| match self.point {
-            Some(point) => self.writes.mark.set(point),
+        let marked = result.and_then(|()| match self.position {
+            Some(position) => self.writes.mark.set(position),
             None => Ok(()),
         });
         let outcome = marked.map_err(|error| self.writes.failed(&error));

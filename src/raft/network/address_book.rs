@@ -43,8 +43,8 @@ impl AddressBook {
         entry.now = now;
     }
 
-    /// Returns the peer's current address if `configured` is one of its former addresses. Otherwise
-    /// returns `None`, because `configured` is at least as new as anything recorded here.
+    /// Returns the peer's new address if it is known to have moved away from `configured`. `None`
+    /// means that the caller should keep using `configured`.
     pub(super) fn redirect(&self, id: RaftId, configured: SocketAddr) -> Option<SocketAddr> {
         let moves = self.moves.read().unwrap_or_else(PoisonError::into_inner);
         let entry = moves.get(&id)?;

@@ -46,7 +46,7 @@ pub(in crate::raft) struct Connector {
     pub(in crate::raft) transport: Arc<dyn Transport>,
     pub(in crate::raft) book: Arc<AddressBook>,
     pub(in crate::raft) quorum: Arc<Quorum>,
-    /// Runs blocking work.
+    /// Used only to encode snapshots on a blocking thread.
     pub(in crate::raft) storage: Storage,
 }
 
@@ -82,7 +82,7 @@ pub(in crate::raft) struct Client {
     shared: Connector,
     target: RaftId,
     peer: Peer,
-    /// When this client was created. openraft creates new clients whenever a node becomes leader.
+    /// Approximates when this node became leader, because openraft creates new clients then.
     began: Instant,
     is_for_heartbeats: bool,
 }
@@ -93,9 +93,9 @@ impl Client {
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
         // Probe with a pre-vote request that claims an empty log. No node votes for such a
         // candidate, so the probe has no side effects.
-        let question = VoteRequest::new(Vote::new(0, self.shared.own), None);
-        let asked = self.send(RPCTypes::Vote, Request::PreVote(question), deadline);
-        match asked.await {
+        let probe = VoteRequest::new(Vote::new(0, self.shared.own), None);
+        let response = self.send(RPCTypes::Vote, Request::PreVote(probe), deadline);
+        match response.await {
             Ok(Reply::Vote(VoteResponse { vote, .. })) => {
                 !vote.committed || vote.leader_id.voted_for != self.target
             }
@@ -106,7 +106,7 @@ impl Client {
 
     async fn send(&self, kind: RPCTypes, request: Request, deadline: Duration) -> Rpc<Reply> {
         let target = self.target;
-        let payload = encode(&Envelope { target, request }).map_err(unreadable)?;
+        let payload = encode(&Envelope { target, request }).map_err(network_error)?;
         let moved = self
             .shared
             .book
@@ -122,7 +122,7 @@ impl Client {
             .call(to, target, payload, deadline)
             .await
         {
-            Ok(answer) => decode(&answer).map_err(unreadable),
+            Ok(answer) => decode(&answer).map_err(network_error),
             Err(TransportError::TimedOut) => Err(RPCError::Timeout(Timeout {
                 action: kind,
                 id: self.shared.own,
@@ -173,7 +173,7 @@ impl Client {
             };
             if have <= offset {
                 if restarted {
-                    return Err(unreadable("snapshot transfer is making no progress"));
+                    return Err(network_error("snapshot transfer is making no progress"));
                 }
                 restarted = true;
             }
@@ -261,7 +261,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             .shared
             .storage
             .work(move || snapshot::encode(&snapshot.meta, &snapshot.snapshot));
-        let bytes = Bytes::from(encoding.await.map_err(unreadable)?);
+        let bytes = Bytes::from(encoding.await.map_err(network_error)?);
         let transfer = Transfer {
             vote,
             last_log_id,
@@ -274,10 +274,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
     }
 }
 
-fn unreadable(reason: impl ToString) -> RPCError<TypeConfig> {
+fn network_error(reason: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(reason))
 }
 
 fn unexpected() -> RPCError<TypeConfig> {
-    unreadable("peer sent a response of the wrong type")
+    network_error("peer sent a response of the wrong type")
 }

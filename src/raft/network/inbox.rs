@@ -20,13 +20,13 @@ use crate::types::RaftId;
 pub(in crate::raft) struct Inbox {
     own: RaftId,
     raft: openraft::Raft<TypeConfig, Machine>,
-    /// Runs blocking work.
+    /// Used only to decode snapshots on a blocking thread.
     storage: Storage,
     assembly: Mutex<Assembly>,
     last_contact: Mutex<Option<Instant>>,
     /// Whether the most recent leader reported that it cannot reach a quorum.
     leader_lacks_quorum: AtomicBool,
-    /// See [`Self::votes_from`].
+    /// The earliest time at which this node may vote after a restart.
     votes_from: Instant,
 }
 
@@ -86,7 +86,7 @@ impl Inbox {
     }
 
     /// Handles one message; see [`Raft::handle`](super::super::Raft::handle).
-    pub(in crate::raft) async fn take(&self, payload: Bytes) -> Result<Bytes, HandleError> {
+    pub(in crate::raft) async fn handle(&self, payload: Bytes) -> Result<Bytes, HandleError> {
         let malformed = |reason| HandleError::Malformed { reason };
         let envelope = self.open(&payload)?;
         let reply = match envelope.request {
@@ -124,14 +124,15 @@ impl Inbox {
     async fn handle_append(
         &self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        is_alone: bool,
+        lacks_quorum: bool,
     ) -> Result<Reply, HandleError> {
         self.assembly().drop_idle(Instant::now());
         let answer = self.raft.append_entries(rpc).await;
         let answer = answer.map_err(|error| HandleError::stopped(&error))?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.heard_leader();
-            self.leader_lacks_quorum.store(is_alone, Ordering::Relaxed);
+            self.leader_lacks_quorum
+                .store(lacks_quorum, Ordering::Relaxed);
         }
         Ok(Reply::Append(answer))
     }

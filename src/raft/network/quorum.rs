@@ -15,8 +15,8 @@ use super::super::config::Timers;
 use super::super::lease;
 use super::super::status::Metrics;
 
-/// Tracks whether this node, as leader, still hears from a quorum. It reads openraft's metrics,
-/// which `follow` supplies later, because the network is created before openraft.
+/// Tracks whether this node, as leader, still hears from a quorum. It is created before openraft
+/// starts, so openraft's metrics are supplied later through `set_metrics`.
 pub(in crate::raft) struct Quorum {
     timers: Timers,
     metrics: OnceLock<Metrics>,
@@ -31,7 +31,7 @@ impl Quorum {
     }
 
     /// Sets the metrics to read. Only the first call has an effect.
-    pub(in crate::raft) fn follow(&self, metrics: Metrics) {
+    pub(in crate::raft) fn set_metrics(&self, metrics: Metrics) {
         let _first = self.metrics.set(metrics);
     }
 

@@ -1,4 +1,4 @@
-//! Which snapshot is read, and which is not.
+//! Tests which snapshot file is loaded at startup.
 
 use super::super::type_config::{LogId, SnapshotMeta, StoredMembership};
 use super::*;

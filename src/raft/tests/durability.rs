@@ -1,4 +1,4 @@
-//! What was acknowledged survives.
+//! Acknowledged writes survive restarts.
 
 use super::*;
 use crate::raft::{LogError, RaftError, SnapshotError};
@@ -127,7 +127,7 @@ async fn a_log_that_lost_an_acknowledged_end_starts_only_once_the_mark_is_taken_
     let [node] = nodes.try_into().unwrap();
     cluster.stop(node).await;
 
-    // The end: the last entry, and the mark that it is committed.
+    // The log ends with the last entry and its commit record.
     let file = only_log_file(&cluster, id(1));
     let bytes = std::fs::read(&file).unwrap();
     let entry = find_last(&bytes, b"cut");

@@ -8,7 +8,7 @@ async fn a_message_for_another_raft_node_is_refused_unread() {
     let cluster = Cluster::in_memory();
     let nodes = cluster.found(&[id(1)]).await;
     let stranger = cluster.start(id(2)).await;
-    // Node 3 is said to live where node 2 listens.
+    // Announce node 2's address as the address of node 3.
     let wrong = Peer {
         rpc_addr: addr(id(2)),
         ..peer(id(3))

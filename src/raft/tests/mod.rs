@@ -1,4 +1,4 @@
-//! Whole raft nodes in one process, over a transport that can be cut.
+//! Runs complete raft nodes in one process, over a network that tests can partition.
 
 mod bootstrap;
 mod durability;
@@ -27,9 +27,9 @@ use crate::types::{NodeId, RaftId};
 const DEADLINE: Duration = Duration::from_secs(30);
 
 /// The one-way latency to a distant node, in virtual time.
-const WAY: Duration = Duration::from_millis(50);
+const ONE_WAY_LATENCY: Duration = Duration::from_millis(50);
 
-/// The network: who listens where, and which directions are cut.
+/// A simulated network: the node at each address, and the links that drop messages.
 #[derive(Default)]
 pub(super) struct Net {
     nodes: Mutex<HashMap<SocketAddr, Raft>>,
@@ -61,7 +61,7 @@ impl Net {
         self.cuts.lock().unwrap().contains(&(from, to))
     }
 
-    /// Everything that is sent to this node takes [`WAY`] from now on.
+    /// Everything that is sent to this node takes [`ONE_WAY_LATENCY`] from now on.
     fn remove_far(&self, node: RaftId) {
         *self.far.lock().unwrap() = Some(addr(node));
     }
@@ -78,11 +78,11 @@ impl Net {
         }
         let is_far = *self.far.lock().unwrap() == Some(to);
         if is_far {
-            tokio::time::sleep(WAY).await;
+            tokio::time::sleep(ONE_WAY_LATENCY).await;
         }
     }
 
-    /// What receivers refused, in their words.
+    /// The error messages with which receivers rejected raft messages.
     fn refusals(&self) -> Vec<String> {
         self.refusals.lock().unwrap().clone()
     }
@@ -137,7 +137,8 @@ impl Transport for Wire {
     }
 }
 
-/// Raft nodes numbered from 1, each with an address of its number and, if wanted, a directory.
+/// Raft nodes numbered from 1. Each has an address derived from its number, and optionally a data
+/// directory.
 pub(crate) struct Cluster {
     net: Arc<Net>,
     config: RaftConfig,
@@ -203,7 +204,7 @@ impl Cluster {
         raft
     }
 
-    /// Stops a node. To its peers this is a kill: nothing is handed over or said.
+    /// Stops a node without transferring leadership, so that its peers see a crash.
     async fn stop(&self, raft: Raft) {
         self.net
             .nodes
@@ -213,7 +214,7 @@ impl Cluster {
         raft.shutdown().await;
     }
 
-    /// Starts nodes and founds a cluster of all of them on the first.
+    /// Starts the nodes, and has the first one bootstrap a cluster of all of them.
     pub(crate) async fn found(&self, ids: &[RaftId]) -> Vec<Raft> {
         let mut nodes = Vec::new();
         for id in ids {
@@ -225,7 +226,7 @@ impl Cluster {
     }
 }
 
-/// Waits until a status is as wanted.
+/// Waits until a node's status satisfies the predicate.
 async fn until(raft: &Raft, what: &str, is_wanted: impl FnMut(&Status) -> bool) -> Status {
     let mut watch = raft.watch_status();
     match tokio::time::timeout(DEADLINE, watch.wait_for(is_wanted)).await {
@@ -309,7 +310,7 @@ fn get(raft: &Raft, key: &str) -> Option<KvEntry> {
     }
 }
 
-/// Waits until a node shows a key.
+/// Waits until a node's state contains the key.
 async fn shows(raft: &Raft, key: &str) {
     let mut applied = raft.applied();
     let shown = async {

@@ -1,4 +1,4 @@
-//! A stopped server's data gets another configuration.
+//! Replacing the raft configuration in a stopped server's data directory.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ fn alone(number: u8) -> Vec<StoredPeer> {
     }]
 }
 
-/// Founds a cluster of three that holds some keys, and stops it.
+/// Bootstraps a cluster of three, writes some keys, and stops it.
 async fn stopped(cluster: &Cluster, keys: u8) {
     let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
@@ -30,7 +30,7 @@ async fn stopped(cluster: &Cluster, keys: u8) {
     }
 }
 
-/// Every file below a directory with what it holds.
+/// The contents of every file under a directory.
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(dir).unwrap() {

@@ -1,4 +1,4 @@
-//! Reads are as fresh as asked, or refused.
+//! A read either has the requested consistency or fails.
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;

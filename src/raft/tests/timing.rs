@@ -6,8 +6,8 @@ use crate::raft::Freshness;
 /// The lease at the default multiplier.
 const LEASE: Duration = Duration::from_millis(500);
 
-/// How long it takes, in virtual time, until a write succeeds after the leader is lost, in each of
-/// ten clusters, sorted.
+/// Measures the virtual time from losing the leader to the next successful write. Returns the
+/// sorted results for ten clusters.
 async fn replaced(lose: impl AsyncFn(&Cluster, Raft)) -> Vec<Duration> {
     let mut took = Vec::new();
     for round in 0..10 {

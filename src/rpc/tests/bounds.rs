@@ -1,4 +1,4 @@
-//! What is bounded: sizes, counts and times.
+//! Size limits, concurrency limits and timeouts.
 
 use super::*;
 

@@ -33,7 +33,7 @@ impl Pki {
         std::fs::write(self.path(&format!("{name}-key")), key).unwrap();
     }
 
-    /// A certificate for a name, and the strictest settings with it.
+    /// Creates a certificate for a name, and returns settings that use it with full verification.
     fn strict(&self, name: &str) -> Settings {
         let wish = Wish {
             name: name.to_owned(),
@@ -64,7 +64,7 @@ fn encrypted(number: u8, settings: &Settings) -> (Identity, Tls) {
     (agent(number, None).0.proven_by(tls.clone()), tls)
 }
 
-/// What each side says when one calls the other.
+/// The errors that both sides report when one connects to the other.
 async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
     let (listening, there) = encrypted(1, listening);
     let (calling, here) = encrypted(2, calling);

@@ -1,4 +1,4 @@
-//! Requests and answers between agents that behave.
+//! Requests and responses between well-behaved agents.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Peers that are not there, end, or fall silent.
+//! Peers that are unreachable, shut down, or stop responding.
 
 use super::*;
 

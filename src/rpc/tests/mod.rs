@@ -19,7 +19,7 @@ use super::*;
 use crate::host::Real;
 use crate::types::{ClusterId, NodeId};
 
-/// More than anything here takes; a test that needs it has failed.
+/// A timeout that only a failing test reaches.
 const LONG: Duration = Duration::from_secs(20);
 /// A deadline that is meant to expire.
 const SHORT: Duration = Duration::from_millis(50);
@@ -139,12 +139,12 @@ async fn dial_by_hand(addr: SocketAddr, identity: &Identity) -> TcpStream {
 async fn echo_by_hand(stream: &mut TcpStream) {
     let mut request = [0; 30];
     stream.read_exact(&mut request).await.unwrap();
-    // The kind: an answer.
+    // Set the frame's kind to `Answer`.
     request[4] = 2;
     stream.write_all(&request).await.unwrap();
 }
 
-/// The bytes of a request from a blank agent.
+/// Encodes a request from an agent that has no cluster id yet.
 fn request(id: u64, text: &'static str) -> BytesMut {
     let frame = Frame {
         kind: Kind::Request,
