@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use tracing::info;
 
 use super::node::AgentNode;
+use crate::agent::common::lock;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::route::local::Local;
 use crate::agent::running::Parts;
@@ -83,7 +84,7 @@ impl Catalog for AgentCatalog {
     }
 
     fn now_ms(&self) -> u64 {
-        self.parts.now_ms()
+        self.parts.host.now_ms()
     }
 }
 
@@ -107,7 +108,7 @@ impl ServiceCache {
             return Arc::new(state.query(query).1);
         };
         let index = state.index_of(query);
-        let mut services = self.services.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut services = lock(&self.services);
         if let Some((_, answer)) = services.get(name).filter(|(at, _)| *at == index) {
             return Arc::clone(answer);
         }
@@ -134,7 +135,7 @@ mod tests {
 
     use super::*;
     use crate::agent::Agent;
-    use crate::config;
+    use crate::agent::common::dev_config;
     use crate::state::{Command, NodeInfo, Registration};
     use crate::types::Service;
 
@@ -184,10 +185,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_service_is_found_as_soon_as_it_is_registered() {
-        let ports = ["--server-port=0", "--serf-lan-port=0", "--http-port=-1"];
-        let words = ["agent", "--dev", "--dns-port=0"].into_iter().chain(ports);
-        let matches = config::command().try_get_matches_from(words).unwrap();
-        let config = config::load(&matches, |_| Ok(())).unwrap().config;
+        let config = dev_config(&["--dns-port=0", "--http-port=-1"]);
         let agent = Agent::start(config).await.unwrap();
         agent.node().apply(register(5432)).await.unwrap();
 

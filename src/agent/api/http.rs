@@ -172,25 +172,15 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
+    use crate::agent::common::dev_config;
     use crate::agent::{Agent, Reload};
-    use crate::config;
     use crate::http::{Access, Client, ClientError, Got};
     use crate::tls::Caller;
     use crate::tls::make::{Ca, Wish};
 
     /// The settings of a server in memory that opens only the ports in this text.
     fn settings(text: &str) -> Config {
-        let hcl = format!("--hcl={text}");
-        let words = [
-            "agent",
-            "--dev",
-            "--server-port=0",
-            "--serf-lan-port=0",
-            "--dns-port=-1",
-            &hcl,
-        ];
-        let matches = config::command().try_get_matches_from(words).unwrap();
-        config::load(&matches, |_| Ok(())).unwrap().config
+        dev_config(&["--dns-port=-1", &format!("--hcl={text}")])
     }
 
     /// Creates a CA, and a certificate for this machine signed by it.

@@ -7,8 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use super::stats;
-use crate::agent::protocol::call;
-use crate::agent::protocol::upgrade;
+use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
@@ -223,7 +222,7 @@ impl Node for AgentNode {
     }
 
     fn now_ms(&self) -> u64 {
-        self.parts.now_ms()
+        self.parts.host.now_ms()
     }
 
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {

@@ -1,6 +1,6 @@
 //! Filters for gossip's member list.
 
-use crate::types::{Member, MemberStatus, NodeId, ServerRole};
+use crate::types::{Member, MemberStatus, NodeId, RaftId, ServerRole};
 
 /// The members that are alive.
 pub(crate) fn alive(members: &[Member]) -> impl Iterator<Item = &Member> {
@@ -17,6 +17,11 @@ pub(crate) fn alive_servers(members: &[Member]) -> impl Iterator<Item = (&Member
 pub(crate) fn other_servers(members: &[Member], own: NodeId) -> impl Iterator<Item = &Member> {
     alive(members)
         .filter(move |member| member.says.node_id != own && member.says.server().is_some())
+}
+
+/// Whether the member is the server with this raft id.
+pub(crate) fn has_raft_id(member: &Member, id: RaftId) -> bool {
+    member.says.server().is_some_and(|role| role.raft_id == id)
 }
 
 /// Whether no other member is alive.

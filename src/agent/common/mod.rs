@@ -6,6 +6,7 @@ pub(crate) mod tasks;
 
 use std::error::Error;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -23,6 +24,17 @@ pub(crate) fn chain(error: &dyn Error) -> String {
     text
 }
 
+/// Formats the items and puts `separator` between them.
+pub(crate) fn join_with(items: impl Iterator<Item = impl ToString>, separator: &str) -> String {
+    let texts: Vec<String> = items.map(|item| item.to_string()).collect();
+    texts.join(separator)
+}
+
+/// A duration in whole milliseconds, capped at `u64::MAX`.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Locks a mutex, ignoring poisoning. This is safe because no critical section can leave its data
 /// half updated.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -36,4 +48,18 @@ pub(crate) fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
         *current = value;
         has_changed
     });
+}
+
+/// The configuration that these flags of `quorate agent` produce.
+#[cfg(test)]
+pub(crate) fn test_config(flags: &[&str]) -> crate::config::Config {
+    let matches = crate::config::command().try_get_matches_from([&["agent"], flags].concat());
+    let loaded = crate::config::load(&matches.unwrap(), |_| Ok(()));
+    loaded.unwrap().config
+}
+
+/// Like `test_config`, for an in-memory server with random gossip and server ports.
+#[cfg(test)]
+pub(crate) fn dev_config(flags: &[&str]) -> crate::config::Config {
+    test_config(&[&["--dev", "--server-port=0", "--serf-lan-port=0"], flags].concat())
 }

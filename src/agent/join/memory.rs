@@ -82,23 +82,12 @@ fn addresses_of(members: &[Member], own: NodeId) -> Addresses {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use super::*;
-    use crate::http::fake::server;
-    use crate::types::MemberStatus;
-    use crate::types::Role;
+    use crate::agent::join::remember::tests::member;
+    use crate::types::MemberStatus::Alive;
 
     const OWN: NodeId = NodeId::new(9);
-
-    fn member(n: u8, is_server: bool) -> Member {
-        let mut member = server(n, &format!("n{n}"), MemberStatus::Alive);
-        Arc::make_mut(&mut member.says).gossip_addr = SocketAddr::from(([192, 0, 2, n], 8301));
-        if !is_server {
-            Arc::make_mut(&mut member.says).role = Role::Client;
-        }
-        member
-    }
 
     fn store(memory: &mut StoredAddresses, members: &[Member]) -> bool {
         let is_due = memory.due(members, OWN).is_some();
@@ -111,17 +100,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_crowd_of_clients_costs_one_write_and_a_server_one_at_once() {
         let mut memory = StoredAddresses::default();
-        let mut members = vec![member(1, true)];
+        let mut members = vec![member(1, true, Alive)];
         assert!(store(&mut memory, &members), "the first to be met");
         assert!(!store(&mut memory, &members), "no change");
         for n in 10..200 {
-            members.push(member(n, false));
+            members.push(member(n, false, Alive));
             assert!(!store(&mut memory, &members), "{n}");
             assert!(!memory.is_overdue(), "{n}");
         }
-        members.push(member(2, true));
+        members.push(member(2, true, Alive));
         assert!(store(&mut memory, &members), "a server");
-        members.insert(0, member(3, false));
+        members.insert(0, member(3, false, Alive));
         assert!(!store(&mut memory, &members), "a client");
         tokio::time::advance(WRITE_INTERVAL).await;
         assert!(memory.is_overdue());

@@ -28,8 +28,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 use tracing::{error, warn};
 
-use crate::agent::common::publish;
-use crate::agent::common::{End, chain};
+use crate::agent::common::{End, chain, publish};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::ServerReason;
@@ -220,7 +219,7 @@ impl JoinDriver {
     fn handle(&mut self, event: Event) {
         let (engine, actions) = self.engine.clone().handle(event);
         self.engine = engine;
-        self.publish_evidence();
+        publish(&self.evidence, self.sources.evidence(&self.engine));
         for action in actions {
             match action {
                 Action::Resolve { source, token } => {
@@ -256,7 +255,8 @@ impl JoinDriver {
                 Action::GiveUp(outcome) => self.give_up(outcome),
             }
         }
-        self.publish_source_statuses();
+        let statuses = self.seen.source_statuses(&self.sources, &self.engine);
+        publish(&self.source_statuses, statuses);
     }
 
     fn give_up(&self, outcome: Outcome) {
@@ -269,16 +269,6 @@ impl JoinDriver {
         };
         error!(target: "agent", error = %why, "join failed");
         let _already_ending = self.end.try_send(End::Failed(why));
-    }
-
-    fn publish_evidence(&self) {
-        let now = self.sources.evidence(&self.engine);
-        publish(&self.evidence, now);
-    }
-
-    fn publish_source_statuses(&self) {
-        let now = self.seen.source_statuses(&self.sources, &self.engine);
-        publish(&self.source_statuses, now);
     }
 
     /// Persists the members' addresses for the next start, if a write is due.

@@ -37,45 +37,21 @@ fn rank(member: &Member) -> Option<u8> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
-    use crate::types::{Announcement, RaftId, Role, ServerRole};
+    use crate::http::fake;
+    use crate::types::Role;
 
-    fn member(n: u8, is_server: bool, status: MemberStatus) -> Member {
-        let addr = addr(n);
-        let server = ServerRole {
-            raft_id: RaftId::new(u128::from(n)),
-            rpc_addr: addr,
-            expect: None,
-            bootstrap: false,
-        };
-        Member {
-            says: Announcement {
-                node_id: NodeId::new(u128::from(n)),
-                name: format!("n{n}").parse().unwrap(),
-                datacenter: "dc1".parse().unwrap(),
-                generation: 1,
-                version: 1,
-                gossip_addr: addr,
-                build: String::new(),
-                cluster: None,
-                role: if is_server {
-                    Role::Server(server)
-                } else {
-                    Role::Client
-                },
-            }
-            .into(),
-            status,
+    pub(in crate::agent::join) fn member(n: u8, is_server: bool, status: MemberStatus) -> Member {
+        if is_server {
+            fake::server(n, &format!("n{n}"), status)
+        } else {
+            fake::member(n, &format!("n{n}"), status, Role::Client)
         }
     }
 
-    fn addr(n: u8) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, n], 8301))
-    }
-
     fn home(n: u8) -> (NodeId, SocketAddr) {
-        (NodeId::new(u128::from(n)), addr(n))
+        (NodeId::new(u128::from(n)), ([192, 0, 2, n], 8301).into())
     }
 
     #[test]

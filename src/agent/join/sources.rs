@@ -74,14 +74,11 @@ impl Sources {
     }
 
     pub(super) fn manners(&self) -> impl Iterator<Item = Manner> {
-        self.entries.iter().map(|entry| match entry {
-            Entry::Remembered(_) => Manner {
-                kind: Kind::Retry,
-                cost: Cost::Light,
-            },
-            Entry::Retry(source) => Manner {
-                kind: Kind::Retry,
-                cost: source.cost(),
+        self.entries.iter().map(|entry| Manner {
+            kind: Kind::Retry,
+            cost: match entry {
+                Entry::Remembered(_) => Cost::Light,
+                Entry::Retry(source) => source.cost(),
             },
         })
     }

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use super::Sources;
 use crate::join::{Activity, Engine, Notice, SourceId};
-use crate::types::Reason;
 use crate::why::{Doing, Listing, Refused, Source};
 
 /// The last known status of a join source. It stores timestamps, from which durations are computed
@@ -172,9 +171,4 @@ const fn doing(activity: Activity) -> (Doing, u32) {
         Activity::Sleeping { attempt, .. } => (Doing::Waiting, attempt),
         Activity::Ended(_) => (Doing::Ended, 0),
     }
-}
-
-/// Whether the peer responded and refused the join, as opposed to being unreachable.
-pub(super) const fn is_refusal(reason: Reason) -> bool {
-    !matches!(reason, Reason::PeersUnreachable)
 }

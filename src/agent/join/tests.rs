@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::advance;
 
 use super::*;
+use crate::agent::common::test_config;
 use crate::agent::route::tests::{client, client_of};
-use crate::config;
 use crate::host::Real;
 use crate::http::fake::{member, server};
 use crate::join::{Kind, Phase};
@@ -25,10 +25,7 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let matches = config::command()
-            .try_get_matches_from(["agent", "--dev"])
-            .unwrap();
-        let config = Arc::new(config::load(&matches, |_| Ok(())).unwrap().config);
+        let config = Arc::new(test_config(&["--dev"]));
         let (dir, host) = (DataDir::memory(), Arc::new(Real));
         let lookup = Lookup::new(quorate_providers::Io::real(), 8301);
         let (word, told) = watch::channel(None);
@@ -95,17 +92,8 @@ fn pool(of_server: MemberStatus, of_client: MemberStatus) -> [Member; 2] {
 
 #[test]
 fn a_server_of_a_cluster_looks_more_often_and_one_that_founds_with_others_awaits_them() {
-    let config = |expect: &str| {
-        let words = [
-            "agent",
-            "--server",
-            "--data-dir=/data",
-            "--bind=127.0.0.1",
-            expect,
-        ];
-        let matches = config::command().try_get_matches_from(words).unwrap();
-        config::load(&matches, |_| Ok(())).unwrap().config
-    };
+    let config =
+        |expect: &str| test_config(&["--server", "--data-dir=/data", "--bind=127.0.0.1", expect]);
     let (three, one) = (
         config("--bootstrap-expect=3"),
         config("--bootstrap-expect=1"),

@@ -10,7 +10,6 @@ use rand::RngExt as _;
 use super::failures;
 use super::lookup::{Listed, Lookup, Unresolved};
 use super::sources::socket_addr;
-use super::status::is_refusal;
 use super::{Detail, Done, Entry};
 use crate::agent::common::chain;
 use crate::gossip::{Gossip, GossipError, JoinReport};
@@ -46,7 +45,7 @@ pub(super) async fn resolve(
             is_absent: false,
         })
     });
-    match listed {
+    let (answer, detail) = match listed {
         Ok(listed) => {
             let others = listed.addresses.iter().filter(|addr| !own.contains(addr));
             let found = Found {
@@ -61,13 +60,7 @@ pub(super) async fn resolve(
                 text: Some(listed.text),
                 ..Detail::default()
             };
-            Done {
-                event: Event::Resolved {
-                    token,
-                    answer: Ok(found),
-                },
-                detail: token.source().map(|source| (source, detail)),
-            }
+            (Ok(found), detail)
         }
         Err(unresolved) => {
             let detail = Detail {
@@ -76,29 +69,26 @@ pub(super) async fn resolve(
                 silent: Some(Vec::new()),
                 ..Detail::default()
             };
-            let detail = token.source().map(|source| (source, detail));
-            let answer = Err(failure(&unresolved));
-            Done {
-                event: Event::Resolved { token, answer },
-                detail,
-            }
+            (Err(failure(&unresolved)), detail)
         }
+    };
+    Done {
+        event: Event::Resolved { token, answer },
+        detail: token.source().map(|source| (source, detail)),
     }
 }
 
 async fn list(entry: Option<Entry>, lookup: &Lookup, agents: usize) -> Result<Listed, Unresolved> {
-    match entry {
-        Some(Entry::Remembered(peers)) => Ok(Listed {
-            addresses: peers,
-            is_complete: true,
-            ..Listed::default()
-        }),
-        Some(Entry::Retry(source)) => lookup.source(&source, agents).await,
-        None => Ok(Listed {
-            is_complete: true,
-            ..Listed::default()
-        }),
-    }
+    let addresses = match entry {
+        Some(Entry::Retry(source)) => return lookup.source(&source, agents).await,
+        Some(Entry::Remembered(peers)) => peers,
+        None => Vec::new(),
+    };
+    Ok(Listed {
+        addresses,
+        is_complete: true,
+        ..Listed::default()
+    })
 }
 
 /// Summarises a lookup result for the status report.
@@ -177,7 +167,7 @@ pub(super) async fn join(
 /// The addresses that responded but refused the join.
 fn refused(report: &JoinReport) -> Vec<Refused> {
     let all = report.failed.iter();
-    let refused = all.filter(|(_, error)| is_refusal(reason(error)));
+    let refused = all.filter(|(_, error)| reason(error) != Reason::PeersUnreachable);
     refused
         .map(|(addr, error)| Refused {
             address: addr.to_string(),

@@ -59,13 +59,11 @@ fn tuning(config: &Config) -> Tuning {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config;
+    use crate::agent::common::dev_config;
 
     #[test]
     fn a_failed_member_is_kept_for_the_reconnect_timeout() {
-        let words = ["agent", "--dev", "--hcl=reconnect_timeout = \"9h\""];
-        let matches = config::command().try_get_matches_from(words).unwrap();
-        let config = config::load(&matches, |_| Ok(())).unwrap().config;
+        let config = dev_config(&["--hcl=reconnect_timeout = \"9h\""]);
         assert_eq!(tuning(&config).failed_kept.as_secs(), 9 * 3_600);
     }
 }

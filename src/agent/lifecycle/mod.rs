@@ -20,7 +20,6 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::{Parts, reload};
 use crate::agent::server::rejoin_age;
-use crate::agent::why;
 use crate::config::Config;
 use crate::host::{Host, Real};
 use crate::http::Node;
@@ -80,10 +79,6 @@ impl Agent {
     /// The leader's address, if it is known. A client learns it from the servers' gossip.
     pub async fn leader(&self) -> Option<SocketAddr> {
         self.node().leader().await.ok().flatten()
-    }
-
-    fn why(&self) -> why::Why {
-        self.parts.why.clone()
     }
 
     pub(super) fn settings(&self) -> Arc<reload::Settings> {

@@ -26,27 +26,17 @@ pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
     loop {
-        if let Some(code) = run_once(&mut config, &reload, &manager, &mut signals).await? {
+        let agent = Agent::start(config.clone()).await?;
+        info!(target: "agent", "Quorate agent running!");
+        if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
             info!(target: "agent", code, "exit code");
             return Ok(code);
         }
     }
 }
 
-/// Starts the agent and returns its exit code, or `None` if it must be restarted. For a restart,
-/// `config` is updated to the most recently loaded settings.
-async fn run_once(
-    config: &mut Config,
-    reload: &Arc<Reload>,
-    manager: &Manager,
-    signals: &mut Signals,
-) -> Result<Option<u8>, AgentError> {
-    let agent = Agent::start(config.clone()).await?;
-    info!(target: "agent", "Quorate agent running!");
-    Ok(supervise(agent, config, reload, manager, signals).await)
-}
-
-/// Handles signals and reloads until the agent exits. Returns `None` if it must be restarted.
+/// Handles signals and reloads until the agent exits, and returns its exit code. Returns `None` if
+/// the agent must be restarted; `config` then holds the most recently loaded settings.
 async fn supervise(
     mut agent: Agent,
     config: &mut Config,
@@ -66,7 +56,7 @@ async fn supervise(
         &mut signals.hangup,
     );
     manager.started();
-    let attending = manager.attend(agent.why());
+    let attending = manager.attend(agent.parts.why.clone());
     let code = tokio::select! {
         end = agent.ended() => {
             if end != End::Restart {
@@ -218,7 +208,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::config;
+    use crate::agent::common::dev_config;
 
     /// Longer than anything here takes on a busy machine.
     const PATIENCE: Duration = Duration::from_secs(30);
@@ -228,20 +218,9 @@ mod tests {
     const NEW: &str = "ZmVkY2JhOTg3NjU0MzIxMA==";
 
     fn settings(rack: &str, key: &str) -> Config {
-        let texts = [
-            format!("--node-meta=rack:{rack}"),
-            format!("--encrypt={key}"),
-        ];
-        let ports = [
-            "--server-port=0",
-            "--serf-lan-port=0",
-            "--http-port=-1",
-            "--dns-port=-1",
-        ];
-        let words = ["agent", "--dev"].into_iter().chain(ports);
-        let words = words.chain(texts.iter().map(String::as_str));
-        let matches = config::command().try_get_matches_from(words).unwrap();
-        config::load(&matches, |_| Ok(())).unwrap().config
+        let meta = format!("--node-meta=rack:{rack}");
+        let key = format!("--encrypt={key}");
+        dev_config(&["--http-port=-1", "--dns-port=-1", &meta, &key])
     }
 
     #[tokio::test]

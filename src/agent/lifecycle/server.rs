@@ -7,9 +7,9 @@ use std::sync::Arc;
 use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::protocol::transport::RpcTransport;
-use crate::agent::server::bootstrap::{BootstrapSettings, Dependencies, Founding, LedgerStore};
+use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::agent::server::{recover, rejoin_age, removed};
-use crate::bootstrap::{Expectation, Safety};
+use crate::bootstrap::Safety;
 use crate::config::{BootstrapSafety, Config};
 use crate::host::Storage;
 use crate::raft::{Raft, RaftConfig};
@@ -26,14 +26,6 @@ pub(crate) struct Server {
     pub(crate) bootstrap_settings: BootstrapSettings,
     pub(crate) ledger_store: LedgerStore,
     pub(crate) role: ServerRole,
-}
-
-impl Server {
-    /// Creates the bootstrap driver and the server port.
-    pub(crate) fn into_driver(self, deps: Dependencies) -> (Arc<Founding>, Listener) {
-        let founding = Founding::new(self.bootstrap_settings, deps, self.ledger_store);
-        (Arc::new(founding), self.listener)
-    }
 }
 
 /// Opens the server port, the bootstrap record and raft.
@@ -152,11 +144,6 @@ async fn wipe(storage: Storage) -> Result<(), AgentError> {
 }
 
 fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> BootstrapSettings {
-    let expectation = match (role.bootstrap, role.expect) {
-        (true, _) => Expectation::Alone,
-        (false, Some(expect)) => Expectation::Servers(expect),
-        (false, None) => Expectation::Nothing,
-    };
     BootstrapSettings {
         server: crate::bootstrap::Server {
             node_id: base.node_id,
@@ -164,7 +151,7 @@ fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> Bootst
             name: config.node_name.clone(),
             rpc_addr: role.rpc_addr,
         },
-        expectation,
+        expectation: expectation(role),
         safety: match config.bootstrap_safety {
             BootstrapSafety::Strict => Safety::Strict,
             BootstrapSafety::Majority => Safety::Majority,

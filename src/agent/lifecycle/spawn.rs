@@ -51,31 +51,18 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         duplicate::run(gossip.clone(), evidence.clone(), is_id_configured, end),
     );
     if parts.raft.is_none() {
-        let membership = Arc::clone(membership);
-        tasks.spawn("adopt", adopt::run(gossip.clone(), membership, evidence));
-        let warning = lost_cluster::run(
-            gossip.clone(),
-            Arc::clone(&parts.membership),
-            parts.dir.clone(),
-        );
+        let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence);
+        tasks.spawn("adopt", adoption);
+        let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership), parts.dir.clone());
         tasks.spawn("lost-cluster", warning);
     }
 }
 
 /// Starts the tasks that run health checks and sync this agent's services to the catalogue.
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
-    let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
-    let (services, settings) = (parts.services.clone(), parts.settings.watch());
-    let news =
-        register::sync_on_changes(services, router, gossip, settings, parts.raft_view.clone());
-    tasks.spawn("services-news", news);
-    let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
-    let catalogue = AgentCatalogue::new(
-        router,
-        gossip,
-        parts.settings.watch(),
-        parts.raft_view.clone(),
-    );
+    let sync = register::sync_on_changes(Arc::clone(parts), parts.settings.watch());
+    tasks.spawn("services-sync", sync);
+    let catalogue = AgentCatalogue::new(parts);
     let services = parts.services.clone();
     tasks.spawn("services", async move {
         services.run(Arc::new(catalogue)).await;

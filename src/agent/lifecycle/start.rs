@@ -7,10 +7,7 @@ use std::sync::Arc;
 use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
 
-use super::gossip;
-use super::server;
-use super::spawn;
-use super::{Agent, write_pid};
+use super::{Agent, gossip, server, spawn, write_pid};
 use crate::agent::api::{dns, http};
 use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
@@ -25,7 +22,7 @@ use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
-use crate::agent::server::bootstrap::Dependencies;
+use crate::agent::server::bootstrap::{Dependencies, Founding};
 use crate::agent::why::Why;
 use crate::config::{Config, Mode};
 use crate::datadir::{DataDir, Home};
@@ -105,7 +102,8 @@ pub(crate) async fn start(
             evidence: seen,
             end: end.clone(),
         };
-        server.into_driver(deps)
+        let driver = Founding::new(server.bootstrap_settings, deps, server.ledger_store);
+        (Arc::new(driver), server.listener)
     });
     let (founding, listener) = founded.unzip();
     let services = services(&config, &base, &gossip).await;

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::debug;
 
+use crate::agent::common::lock;
 use crate::agent::why::Why;
 
 /// Delay before resending a message after the manager's socket was full. A busy manager resumes
@@ -120,11 +121,11 @@ impl Manager {
     #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
     async fn resend(&self) {
         loop {
-            if self.queue().is_empty() {
+            if lock(&self.queue).is_empty() {
                 self.queued.notified().await;
             }
             tokio::time::sleep(RESEND_DELAY).await;
-            self.flush(&mut self.queue());
+            self.flush(&mut lock(&self.queue));
         }
     }
 
@@ -151,7 +152,7 @@ impl Manager {
         if self.to.is_none() {
             return;
         }
-        let mut queue = self.queue();
+        let mut queue = lock(&self.queue);
         // Only the newest status matters.
         queue.retain(|old| !(old.starts_with("STATUS=") && message.starts_with("STATUS=")));
         queue.push_back(message);
@@ -181,10 +182,6 @@ impl Manager {
         };
         debug!(target: "agent", %error, "cannot send to the service manager");
         error.kind() != io::ErrorKind::WouldBlock
-    }
-
-    fn queue(&self) -> MutexGuard<'_, VecDeque<String>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -371,7 +368,7 @@ mod tests {
             for _ in 0..10_000 {
                 manager.stopping("on its way out");
             }
-            done.send(manager.queue().len()).unwrap();
+            done.send(lock(&manager.queue).len()).unwrap();
         });
         let queue = is_done.recv_timeout(Duration::from_secs(20)).unwrap();
         assert_eq!(queue, QUEUE_MAX);

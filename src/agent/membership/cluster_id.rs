@@ -4,10 +4,10 @@ use tokio::sync::{Mutex, watch};
 use tracing::{error, info};
 
 use crate::agent::common::chain;
-
+use crate::agent::common::members::alive_servers;
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
-use crate::types::{ClusterId, Member, MemberStatus};
+use crate::types::{ClusterId, Member};
 
 /// Name of the record that stores the cluster id in the data directory.
 pub(crate) const RECORD: &str = "cluster";
@@ -86,11 +86,7 @@ pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, go
 ///
 /// A client adopts this cluster. If the servers announce two clusters, it adopts neither.
 pub(crate) fn candidate(members: &[Member]) -> Option<ClusterId> {
-    let alive = members
-        .iter()
-        .filter(|member| member.status == MemberStatus::Alive);
-    let servers = alive.filter(|member| member.says.server().is_some());
-    let mut clusters = servers.filter_map(|member| member.says.cluster);
+    let mut clusters = alive_servers(members).filter_map(|(member, _)| member.says.cluster);
     let first = clusters.next()?;
     clusters.all(|other| other == first).then_some(first)
 }

@@ -70,35 +70,16 @@ fn prose(dir: &DataDir, own: ClusterId, other: ClusterId, conflict: &Conflict) -
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
 
     use super::*;
     use crate::gossip::Party;
-    use crate::types::{Announcement, MemberStatus, NodeId, RaftId, Role, ServerRole};
+    use crate::http::fake;
+    use crate::types::MemberStatus;
 
     fn server(status: MemberStatus) -> Member {
-        let addr = SocketAddr::from(([127, 0, 0, 1], 1));
-        let role = ServerRole {
-            raft_id: RaftId::new(1),
-            rpc_addr: addr,
-            expect: None,
-            bootstrap: false,
-        };
-        Member {
-            says: Announcement {
-                node_id: NodeId::new(1),
-                name: "n1".parse().unwrap(),
-                datacenter: "dc1".parse().unwrap(),
-                generation: 1,
-                version: 1,
-                gossip_addr: addr,
-                build: String::new(),
-                cluster: Some(ClusterId::new(1)),
-                role: Role::Server(role),
-            }
-            .into(),
-            status,
-        }
+        let mut server = fake::server(1, "n1", status);
+        Arc::make_mut(&mut server.says).cluster = Some(ClusterId::new(1));
+        server
     }
 
     fn conflict(kind: ConflictKind) -> Conflict {

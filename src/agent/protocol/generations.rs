@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 
+use crate::agent::common::members::has_raft_id;
 use crate::gossip::Gossip;
 use crate::types::{Member, MemberStatus, NodeId, RaftId};
 
@@ -71,11 +72,7 @@ impl Generations {
     /// # Errors
     /// The sender is not the current process of the node with that raft id.
     pub(crate) fn check_raft(&self, raft_id: RaftId, generation: u64) -> Result<(), Stale> {
-        let has_id = |member: &Member| {
-            let server = member.says.server();
-            server.is_some_and(|server| server.raft_id == raft_id)
-        };
-        self.check(has_id, generation)
+        self.check(|member| has_raft_id(member, raft_id), generation)
     }
 
     fn check(&self, is_it: impl Fn(&Member) -> bool, generation: u64) -> Result<(), Stale> {
@@ -102,27 +99,14 @@ fn judge(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
 
     use super::*;
-    use crate::types::{Announcement, Role};
+    use crate::http::fake::server;
 
     fn member(generation: u64, status: MemberStatus) -> Member {
-        Member {
-            says: Announcement {
-                node_id: NodeId::new(1),
-                name: "s1".parse().unwrap(),
-                datacenter: "dc1".parse().unwrap(),
-                generation,
-                version: 1,
-                gossip_addr: SocketAddr::from(([127, 0, 0, 1], 1)),
-                build: String::new(),
-                cluster: None,
-                role: Role::Client,
-            }
-            .into(),
-            status,
-        }
+        let mut member = server(1, "s1", status);
+        Arc::make_mut(&mut member.says).generation = generation;
+        member
     }
 
     #[test]

@@ -223,25 +223,19 @@ impl From<WireReason> for Said {
 
 /// The message cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("cannot decode a message on the server port: {why}")]
-pub(crate) struct WireError {
-    why: String,
-}
+#[error("cannot decode a message on the server port: {0}")]
+pub(crate) struct WireError(postcard::Error);
 
 /// Encodes a message.
 pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, WireError> {
     postcard::to_allocvec(message)
         .map(Bytes::from)
-        .map_err(|error| WireError {
-            why: error.to_string(),
-        })
+        .map_err(WireError)
 }
 
 /// Decodes a message. The RPC layer has already enforced the size limit.
 pub(crate) fn decode<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, WireError> {
-    postcard::from_bytes(payload).map_err(|error| WireError {
-        why: error.to_string(),
-    })
+    postcard::from_bytes(payload).map_err(WireError)
 }
 
 #[cfg(test)]

@@ -5,10 +5,11 @@
 //! announce their version by gossip. For a failed server the last announced version counts, because
 //! it will come back and read the log. A server that gossip has never seen may have any version.
 
+use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
 use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query};
-use crate::types::{Announcement, Member, MemberStatus, RaftId};
+use crate::types::{Announcement, Member, RaftId};
 
 /// The oldest (major, minor) version that can read every current command. When adding the first new
 /// command after a release, raise both this value and the version in `Cargo.toml`.
@@ -70,13 +71,12 @@ pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
 
 /// Whether a live server runs version 0.1.
 pub(crate) fn has_older(members: &[Member]) -> bool {
-    let mut alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-    alive.any(is_older)
+    alive_servers(members).any(|(member, _)| !reads_all(&member.says))
 }
 
-fn is_older(member: &Member) -> bool {
-    let is_server = member.says.server().is_some();
-    is_server && version(&member.says.build).is_none_or(|version| version < READS_ALL_SINCE)
+/// Whether the announced version can read every current command.
+fn reads_all(says: &Announcement) -> bool {
+    version(&says.build).is_some_and(|version| version >= READS_ALL_SINCE)
 }
 
 /// Converts the result of a query translated by [`for_older`] to the form that the original query
@@ -99,19 +99,17 @@ pub(crate) fn from_older(answer: Answer) -> Answer {
 
 /// The names of the servers that may be unable to read a command.
 fn outdated<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
-    let reads_all = |id: RaftId| {
-        let said = last_announcement(members, id).and_then(|says| version(&says.build));
-        said.is_some_and(|version| version >= READS_ALL_SINCE)
-    };
-    let outdated = peers.iter().filter(|peer| !reads_all(peer.id));
+    let is_current = |id| last_announcement(members, id).is_some_and(reads_all);
+    let outdated = peers.iter().filter(|peer| !is_current(peer.id));
     outdated.map(|peer| peer.peer.name.as_str()).collect()
 }
 
 /// The metadata, such as the version, that the server with this raft id last gossiped.
 fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
-    let announcements = members.iter().map(|member| &*member.says);
-    announcements
-        .filter(|says| says.server().is_some_and(|server| server.raft_id == id))
+    members
+        .iter()
+        .filter(|member| has_raft_id(member, id))
+        .map(|member| &*member.says)
         .max_by_key(|says| (says.generation, says.version))
 }
 
@@ -128,6 +126,7 @@ mod tests {
     use super::*;
     use crate::http::fake::server;
     use crate::raft::Peer;
+    use crate::types::MemberStatus;
 
     /// A server that runs this version.
     fn running(number: u8, build: &str, status: MemberStatus) -> Member {

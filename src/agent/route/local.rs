@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::voters;
+use crate::agent::common::millis;
 use crate::agent::protocol::upgrade;
 use crate::agent::protocol::{Request, Response};
 use crate::gossip::Gossip;
@@ -238,7 +239,7 @@ impl Local {
         let saved = SavedSnapshot {
             index: state.last_index(),
             known_leader: status.leader.is_some(),
-            last_contact_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+            last_contact_ms: millis(age),
         };
         let offered = self
             .snapshots
@@ -313,7 +314,7 @@ impl Local {
             answer,
             index,
             known_leader: contact.leader.is_some(),
-            last_contact_ms: u64::try_from(last_contact.as_millis()).unwrap_or(u64::MAX),
+            last_contact_ms: millis(last_contact),
         }
     }
 

@@ -4,13 +4,14 @@
 //! that took it. The archive is dropped after its last chunk, or when nobody fetches it any more.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
+use crate::agent::common::lock;
 use crate::http::NodeError;
 
 /// Chunk size in bytes. It equals a connection's send buffer limit, so that other responses are not
@@ -58,13 +59,13 @@ impl Snapshots {
                 ))
             })?;
         let (id, (sender, receiver)) = (rand::random(), mpsc::channel(1));
-        self.lock().insert(id, receiver);
+        lock(&self.downloads).insert(id, receiver);
         let this = Arc::clone(self);
         tokio::spawn(async move {
             let packed = async { tokio::task::spawn_blocking(pack).await? }.await;
             let packed = packed.map_err(|error| NodeError::Failed(error.to_string()));
             hand_out(packed.map(Bytes::from), sender, slot).await;
-            this.lock().remove(&id);
+            lock(&this.downloads).remove(&id);
         });
         Ok(id)
     }
@@ -72,18 +73,12 @@ impl Snapshots {
     /// The next chunk of an archive. An empty chunk marks the end.
     pub(crate) async fn next(&self, id: u64) -> Result<Bytes, NodeError> {
         let gone = || NodeError::Failed("the server has dropped the snapshot; save again".into());
-        let mut chunks = self.lock().remove(&id).ok_or_else(gone)?;
+        let mut chunks = lock(&self.downloads).remove(&id).ok_or_else(gone)?;
         let chunk = chunks.recv().await.ok_or_else(gone)??;
         if !chunk.is_empty() {
-            self.lock().insert(id, chunks);
+            lock(&self.downloads).insert(id, chunks);
         }
         Ok(chunk)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Chunks>> {
-        self.downloads
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,13 +10,13 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
+use crate::agent::common::join_with;
+use crate::agent::protocol::Response;
 use crate::autopilot::may_go;
 use crate::http::{NodeError, PeerName};
 use crate::raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use crate::state::{Command, Removal};
 use crate::types::RaftId;
-
-use crate::agent::protocol::Response;
 
 /// How long the leader waits for the voters to respond before a removal. This covers a few
 /// heartbeats at the slowest raft timing.
@@ -36,25 +36,27 @@ pub(crate) async fn remove(
     }
     let (id, called) = match find(&status, name) {
         Ok(Some(peer)) => (peer.id, &peer.peer.name),
-        Ok(None) => return failed(not_found(name)),
-        Err(error) => return failed(error),
+        Ok(None) => return Response::Failed(not_found(name)),
+        Err(error) => return Response::Failed(error),
     };
     if let Err(error) = confirm_quorum_without(raft, id).await {
-        return failed(error);
+        return Response::Failed(error);
     }
     info!(target: "agent.server", id = %id, name = %called, reason = "operator",
         "removing server from the raft configuration");
     match raft.write(Command::RemoveServer(removal(id))).await {
         Ok(_noted) => {}
         Err(WriteError::NotLeader { .. }) => return Response::NotLeader,
-        Err(error) => return failed(NodeError::Failed(error.to_string())),
+        Err(error) => return Response::Failed(NodeError::Failed(error.to_string())),
     }
     match raft.remove(id).await {
         // An error only matters if the server is still a peer: autopilot also acts on the removal
         // record, and may have removed the server first.
-        Err(error) if raft.status().peer(id).is_some() => failed(NodeError::Failed(format!(
-            "{error}; the removal of {called} ({id}) is noted, and the leader makes it as soon as it can"
-        ))),
+        Err(error) if raft.status().peer(id).is_some() => {
+            Response::Failed(NodeError::Failed(format!(
+                "{error}; the removal of {called} ({id}) is noted, and the leader makes it as soon as it can"
+            )))
+        }
         _ => Response::Changed,
     }
 }
@@ -67,7 +69,7 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
     }
     let target = match to.map(|id| target(&status, id)).transpose() {
         Ok(target) => target,
-        Err(error) => return failed(error),
+        Err(error) => return Response::Failed(error),
     };
     // Wait briefly for a heartbeat response from a voter that could take over, because a newly
     // promoted voter may not have sent one yet.
@@ -88,7 +90,7 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         Err(TransferError::TimedOut { .. }) => "leadership transfer timeout".to_owned(),
         Err(error) => error.to_string(),
     };
-    failed(NodeError::Failed(text))
+    Response::Failed(NodeError::Failed(text))
 }
 
 fn target(status: &Status, id: &str) -> Result<RaftId, NodeError> {
@@ -102,10 +104,6 @@ fn target(status: &Status, id: &str) -> Result<RaftId, NodeError> {
         )),
         Some(other) => Ok(other),
     }
-}
-
-const fn failed(error: NodeError) -> Response {
-    Response::Failed(error)
 }
 
 fn not_found(name: &PeerName) -> NodeError {
@@ -134,8 +132,7 @@ fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus
         [] => Ok(None),
         [one] => Ok(Some(*one)),
         several => {
-            let ids: Vec<String> = several.iter().map(|entry| entry.id.to_string()).collect();
-            let ids = ids.join(", ");
+            let ids = join_with(several.iter().map(|entry| entry.id), ", ");
             Err(NodeError::Invalid(format!(
                 "several servers have that name; name one by its raft id: {ids}"
             )))

@@ -7,14 +7,13 @@ pub(crate) mod reload;
 pub(crate) mod removal;
 pub(crate) mod service_store;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
-use crate::agent::common::End;
 use crate::agent::common::members::alive_servers;
+use crate::agent::common::{End, join_with};
 use crate::agent::join::failures;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
@@ -66,11 +65,6 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    /// Milliseconds since 1970.
-    pub(crate) fn now_ms(&self) -> u64 {
-        self.host.now_ms()
-    }
-
     /// The bootstrap state that `quorate info` shows, as a code such as `formed`. It is derived
     /// from the agent's readiness status, so that the two cannot disagree. A client reports
     /// `client`, unless a conflict (such as finding two clusters) keeps it from joining.
@@ -95,7 +89,8 @@ impl Parts {
             NodeError::Failed(format!("failed to resolve {address}: {}", why.reason))
         })?;
         let found = found.addresses;
-        info!(target: "agent", lan_addresses = %listed(&found), "(LAN) joining");
+        let lan_addresses = format!("[{}]", join_with(found.iter(), ", "));
+        info!(target: "agent", %lan_addresses, "(LAN) joining");
         let report = self.gossip.join(&found).await;
         let reached = report.contacted.len();
         if reached == 0 {
@@ -134,10 +129,4 @@ pub(crate) fn handed_over(is_settled: bool) {
     if !is_settled {
         warn!(target: "agent.server", "the next leader did not report whether it has the last writes");
     }
-}
-
-/// Formats addresses as Consul's log does.
-pub(crate) fn listed(addresses: &[SocketAddr]) -> String {
-    let texts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
-    format!("[{}]", texts.join(", "))
 }

@@ -15,14 +15,14 @@ use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::agent::protocol::call;
-use crate::agent::protocol::upgrade;
+use super::Parts;
+use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
 use crate::config::Config;
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
 use crate::raft::view::RaftView;
-use crate::services::{Catalogue, Services};
+use crate::services::Catalogue;
 use crate::state::{
     Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
 };
@@ -46,17 +46,12 @@ pub(crate) struct AgentCatalogue {
 }
 
 impl AgentCatalogue {
-    pub(crate) const fn new(
-        router: Arc<Router>,
-        gossip: Gossip,
-        settings: watch::Receiver<Arc<Config>>,
-        raft_view: watch::Receiver<RaftView>,
-    ) -> Self {
+    pub(crate) fn new(parts: &Parts) -> Self {
         Self {
-            router,
-            gossip,
-            settings,
-            raft_view,
+            router: Arc::clone(&parts.router),
+            gossip: parts.gossip.clone(),
+            settings: parts.settings.watch(),
+            raft_view: parts.raft_view.clone(),
             was_refused: AtomicBool::new(false),
         }
     }
@@ -181,19 +176,14 @@ impl Catalogue for AgentCatalogue {
 
 /// Triggers a catalogue sync when the servers, the leader or the settings change, and passes
 /// reloaded service definitions to `services`.
-pub(crate) async fn sync_on_changes(
-    services: Services,
-    router: Arc<Router>,
-    gossip: Gossip,
-    mut settings: watch::Receiver<Arc<Config>>,
-    mut view: watch::Receiver<RaftView>,
-) {
+pub(crate) async fn sync_on_changes(parts: Arc<Parts>, mut settings: watch::Receiver<Arc<Config>>) {
+    let (services, mut view) = (&parts.services, parts.raft_view.clone());
     let servers = || {
-        let mut servers: Vec<SocketAddr> = router.servers();
+        let mut servers: Vec<SocketAddr> = parts.router.servers();
         servers.sort_unstable();
         servers
     };
-    let mut members = gossip.watch();
+    let mut members = parts.gossip.watch();
     let mut known = (servers(), view.borrow().leader);
     loop {
         tokio::select! {

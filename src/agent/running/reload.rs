@@ -113,7 +113,8 @@ impl Settings {
         let is_taken = |one: &&'static Setting| one.is_reloaded && !(is_switched && is_key(one));
         let changed = before.differences(&next);
         let (taken, left): (Vec<&Setting>, Vec<_>) = changed.into_iter().partition(is_taken);
-        if let Some(keys) = keys.filter(|_| taken.iter().any(|one| is_key(one))) {
+        let has_new_keys = taken.iter().any(|one| is_key(one));
+        if let Some(keys) = keys.filter(|_| has_new_keys) {
             self.gossip.configure_keys(keys).inspect_err(|error| {
                 error!(target: "agent", error, "settings not reloaded: cannot update the keyring");
             })?;
@@ -124,6 +125,7 @@ impl Settings {
             warn!(target: "agent", settings = names(&left), "changed settings need a restart");
         }
         (reload.set_log_level)(next.log_level);
+        // Keep these fields in sync with the settings that are marked `is_reloaded`.
         let mut now = Config {
             log_level: next.log_level,
             node_meta: next.node_meta,
@@ -145,7 +147,7 @@ impl Settings {
             },
             ..(*before).clone()
         };
-        if taken.iter().any(|one| is_key(one)) {
+        if has_new_keys {
             (now.encrypt, now.encrypt_accept) = (next.encrypt, next.encrypt_accept);
         }
         self.now.send_replace(Arc::new(now));

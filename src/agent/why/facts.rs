@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::Why;
 use super::peers::{leader_unreached, port_unreached};
-use super::{SourceStatus, Why};
 use crate::agent::common::members::{alive_servers, is_alone, other_servers};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
@@ -100,13 +100,7 @@ impl Gatherer {
             servers,
             gone: gone(&members),
             told: inputs.peers.reason().borrow().clone(),
-            sources: inputs
-                .why
-                .source_statuses
-                .borrow()
-                .iter()
-                .map(SourceStatus::now)
-                .collect(),
+            sources: inputs.why.sources(),
         }
     }
 

@@ -22,7 +22,7 @@ use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
 use crate::types::{Reason, Stage};
-use crate::why::{Listing, Report, Said, decide};
+use crate::why::{Listing, Report, Said, Source, decide};
 use facts::Gatherer;
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
@@ -138,14 +138,14 @@ impl Why {
             since_ms: shown.since_ms,
             is_formed: shown.is_formed,
             is_live: self.is_live(),
-            sources: self
-                .source_statuses
-                .borrow()
-                .iter()
-                .map(SourceStatus::now)
-                .collect(),
+            sources: self.sources(),
             said: shown.said,
         }
+    }
+
+    fn sources(&self) -> Vec<Source> {
+        let statuses = self.source_statuses.borrow();
+        statuses.iter().map(SourceStatus::now).collect()
     }
 
     /// The last successful lookup of each join source.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::recover::RecoverError;
-use crate::agent::common::chain;
+use crate::agent::common::{chain, join_with};
 
 /// A recovery that failed before it completed.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl fmt::Display for Left {
                 f,
                 "the recovery has begun, but nothing is changed yet: correct this, then run --apply again \
                  or start the server, which does all of it; to cancel the recovery instead, remove {}",
-                listed(asking)
+                join_with(asking.iter().map(|path| path.display()), " and ")
             ),
             Self::Half { backup } => write!(
                 f,
@@ -85,11 +85,3 @@ impl fmt::Display for BrokenOff {
 }
 
 impl std::error::Error for BrokenOff {}
-
-fn listed(paths: &[PathBuf]) -> String {
-    let texts: Vec<String> = paths
-        .iter()
-        .map(|path| path.display().to_string())
-        .collect();
-    texts.join(" and ")
-}

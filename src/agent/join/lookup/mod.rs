@@ -6,7 +6,7 @@ mod rate_limit;
 use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -15,7 +15,7 @@ use quorate_providers::{
 };
 use tokio::time::timeout;
 
-use crate::agent::common::chain;
+use crate::agent::common::{chain, lock};
 use crate::join::Cost;
 use crate::types::Address;
 use crate::why::Gap;
@@ -126,7 +126,7 @@ impl Lookup {
     /// Logs the settings that a provider detected automatically, so that an operator can check them
     /// or copy them into the configuration.
     fn log_detected(&self, query: &Query, notes: &Notes) {
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = lock(&self.logged);
         for step in notes.steps() {
             if logged.insert(step.clone()) {
                 tracing::info!(target: "agent", source = %query, step = %step, "join source chose its own settings");
@@ -154,7 +154,7 @@ impl Lookup {
                     self.rate_limiter.keep(query, agents, outcome)
                 };
                 let answer = outcome.map_err(|error| explain(&error))?;
-                self.contacts(answer, &notes).await
+                Ok(self.contacts(answer, &notes).await)
             }
         }
     }
@@ -188,8 +188,8 @@ impl Lookup {
             ..contact
         };
         let contacts = answer.contacts.into_iter().map(with_port).collect();
-        self.contacts(Answer { contacts, ..answer }, &Notes::default())
-            .await
+        let answer = Answer { contacts, ..answer };
+        Ok(self.contacts(answer, &Notes::default()).await)
     }
 
     /// Resolves one host name that a provider returned. `port` is passed through.
@@ -211,7 +211,7 @@ impl Lookup {
 
     /// Resolves the host names in a provider's result. Names that fail to resolve are recorded in
     /// [`Listed::gaps`].
-    async fn contacts(&self, answer: Answer, notes: &Notes) -> Result<Listed, Unresolved> {
+    async fn contacts(&self, answer: Answer, notes: &Notes) -> Listed {
         let text = text(&answer);
         let why_empty = answer.why_empty(notes);
         let mut is_complete = answer.is_complete();
@@ -246,14 +246,14 @@ impl Lookup {
             fresh_for = fresh_for.into_iter().chain(found.fresh_for).min();
             addresses.extend(ips(&found).map(|ip| SocketAddr::new(ip, port)));
         }
-        Ok(Listed {
+        Listed {
             addresses: addresses.into_iter().collect(),
             is_complete,
             gaps,
             fresh_for,
             text,
             why_empty,
-        })
+        }
     }
 }
 

@@ -4,11 +4,13 @@
 //! comes back. Known addresses can be joined at any rate, but an API's quota is shared by all
 //! agents and by other programs. So each provider defines a minimum interval between requests.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_providers::{Answer, Kind, Query, ResolveError, Retry};
 use tokio::time::Instant;
+
+use crate::agent::common::lock;
 
 /// The cluster size that a provider's minimum interval assumes. Larger clusters scale the interval
 /// up.
@@ -35,7 +37,7 @@ impl RateLimiter {
     /// remaining until the next attempt.
     pub(crate) fn recall(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = lock(&self.cache);
         cache.retain(|one| one.until > now);
         let one = cache.iter().find(|one| one.query == *query)?;
         let left = one.until.saturating_duration_since(now);
@@ -54,7 +56,7 @@ impl RateLimiter {
             outcome: outcome.clone(),
             until: Instant::now() + pause,
         };
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = lock(&self.cache);
         cache.retain(|known| known.query != *query);
         cache.push(one);
         outcome
@@ -67,8 +69,7 @@ impl RateLimiter {
             let kind = one.outcome.as_ref().map_err(ResolveError::kind);
             matches!(kind, Err(Kind::Credentials | Kind::Denied))
         };
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        cache.retain(|one| !is_refusal(one));
+        lock(&self.cache).retain(|one| !is_refusal(one));
     }
 }
 

@@ -104,7 +104,8 @@ impl Founding {
     }
 }
 
-const fn expectation(role: &ServerRole) -> Expectation {
+/// How many servers a server waits for, according to its `bootstrap` and `bootstrap_expect`.
+pub(crate) const fn expectation(role: &ServerRole) -> Expectation {
     match (role.bootstrap, role.expect) {
         (true, _) => Expectation::Alone,
         (false, Some(expect)) => Expectation::Servers(expect),

@@ -45,8 +45,8 @@ pub(crate) struct Dependencies {
 pub(crate) enum BootstrapError {
     /// The bootstrap record could not be written. No message that depends on it was sent.
     #[error("write the bootstrap record")]
-    Disk(#[source] DataDirError),
+    Disk(#[from] DataDirError),
     /// Raft did not accept its first entry.
     #[error("initialize raft")]
-    Raft(#[source] RaftError),
+    Raft(#[from] RaftError),
 }

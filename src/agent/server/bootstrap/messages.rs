@@ -7,11 +7,6 @@ use crate::bootstrap::Waiting;
 use crate::types::{ClusterId, Member, MemberStatus, Reason};
 use crate::why::Said;
 
-/// The message before anything has been checked.
-pub(super) fn starting() -> Said {
-    Said::plain(Reason::Starting)
-}
-
 /// The message when the bootstrap rules have decided to wait.
 pub(super) fn waiting(waiting: &Waiting) -> Said {
     Said {

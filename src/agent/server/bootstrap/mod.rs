@@ -22,8 +22,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Notify, watch};
 use tracing::{debug, info, warn};
 
-use crate::agent::common::publish;
-use crate::agent::common::{End, chain};
+use crate::agent::common::{End, chain, publish};
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Seat, Speech,
@@ -34,6 +33,7 @@ use crate::why::{self, Said};
 
 use events::Events;
 use facts::Fates;
+pub(crate) use facts::expectation;
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
 pub(crate) use ledger::{LedgerStore, RECORD};
 
@@ -76,7 +76,7 @@ impl Founding {
             ledger_store: Mutex::new(ledger_store),
             fates: std::sync::Mutex::default(),
             sources_tried: watch::Sender::new(false),
-            said: watch::Sender::new(messages::starting()),
+            said: watch::Sender::new(Said::plain(Reason::Starting)),
             progress: watch::Sender::new(None),
             changed: Notify::new(),
         }
@@ -210,11 +210,7 @@ impl Founding {
             Decision::Serve(cluster) => {
                 // Store the cluster id again, in case the process crashed after writing the ledger
                 // but before writing the id.
-                self.deps
-                    .membership
-                    .enter(cluster)
-                    .await
-                    .map_err(BootstrapError::Disk)?;
+                self.deps.membership.enter(cluster).await?;
                 self.publish_status(messages::formed(cluster));
             }
             Decision::Wait(waiting) => self.wait(messages::waiting(&waiting), events).await,
@@ -241,9 +237,7 @@ impl Founding {
     async fn initialize(&self, proposal: &Proposal) -> Result<(), BootstrapError> {
         let members = proposal.members.iter().map(round::as_voter).collect();
         let raft = &self.deps.raft;
-        raft.initialize(members)
-            .await
-            .map_err(BootstrapError::Raft)?;
+        raft.initialize(members).await?;
         // Wait until raft's status shows the entry. Otherwise the next decision would be to
         // initialize raft again.
         let mut status = raft.watch_status();
@@ -267,21 +261,11 @@ impl Founding {
     ) -> Result<(), BootstrapError> {
         let is_entering = next.cluster().is_some() && ledger_store.ledger().cluster().is_none();
         if is_entering && self.raft_state() == bootstrap::Raft::Pristine {
-            ledger_store
-                .create_empty_log_marker()
-                .await
-                .map_err(BootstrapError::Disk)?;
+            ledger_store.create_empty_log_marker().await?;
         }
-        ledger_store
-            .write(next)
-            .await
-            .map_err(BootstrapError::Disk)?;
+        ledger_store.write(next).await?;
         if let Some(cluster) = ledger_store.ledger().cluster() {
-            self.deps
-                .membership
-                .enter(cluster)
-                .await
-                .map_err(BootstrapError::Disk)?;
+            self.deps.membership.enter(cluster).await?;
         }
         self.changed.notify_one();
         Ok(())

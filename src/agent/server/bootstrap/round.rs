@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
 use super::{ASK_DEADLINE, BootstrapError, Founding};
+use crate::agent::common::join_with;
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
@@ -138,12 +139,8 @@ pub(super) async fn send(
 
 /// Formats the members' addresses as Consul's log does.
 pub(super) fn listed(proposal: &Proposal) -> String {
-    let nodes: Vec<String> = proposal
-        .members
-        .iter()
-        .map(|member| member.rpc_addr.to_string())
-        .collect();
-    format!("[{}]", nodes.join(" "))
+    let addresses = proposal.members.iter().map(|member| member.rpc_addr);
+    format!("[{}]", join_with(addresses, " "))
 }
 
 /// The entry of this member in raft's configuration.

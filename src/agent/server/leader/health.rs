@@ -6,6 +6,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::agent::common::members::has_raft_id;
+use crate::agent::common::millis;
 use crate::autopilot::{ServerHealth, Stability, View, failure_tolerance};
 use crate::host::Host;
 use crate::http::{AutopilotReport, AutopilotServer};
@@ -77,11 +79,7 @@ fn describe(
     members: &[Member],
     stable_since_ms: u64,
 ) -> AutopilotServer {
-    let is_it = |member: &&Member| {
-        let server = member.says.server();
-        server.is_some_and(|server| server.raft_id == peer.id)
-    };
-    let member = members.iter().find(is_it);
+    let member = members.iter().find(|member| has_raft_id(member, peer.id));
     let is_leader = peer.id == status.id;
     let last_contact = if is_leader {
         Some(Duration::ZERO)
@@ -106,10 +104,6 @@ fn describe(
         last_index: matched.unwrap_or(0),
         stable_since_ms,
     }
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -232,13 +232,8 @@ impl Reconciler {
     /// Marks a dead server as left in the member list, because the cluster no longer waits for it
     /// (as in Consul). It may join again.
     fn mark_left(&self, raft_id: RaftId) {
-        let members = self.gossip.members();
-        let is_it = |server: &Server| server.raft_id == raft_id;
-        let is_dead = |server: &Server| server.status == MemberStatus::Failed;
-        let dead = servers(&members)
-            .into_iter()
-            .find(|server| is_it(server) && is_dead(server));
-        if let Some(dead) = dead
+        let is_dead = |it: &Server| it.raft_id == raft_id && it.status == MemberStatus::Failed;
+        if let Some(dead) = servers(&self.gossip.members()).into_iter().find(is_dead)
             && let Err(error) = self.gossip.force_leave(dead.name.as_str(), false)
         {
             warn!(target: "agent.server", member = %dead.name, error = %error, "cannot mark the dead server as left");

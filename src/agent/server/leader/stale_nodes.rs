@@ -31,7 +31,7 @@ impl StaleNodes {
     /// missing from the member list for a while, which happens when gossip forgets a failed member
     /// or an operator removes it.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
-        if self.is_backing_off() {
+        if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;
         }
         let state = raft.state();
@@ -58,7 +58,8 @@ impl StaleNodes {
             if let Err(error) = raft.write(command).await {
                 warn!(target: "agent.server", member = %node.record.name, error = %error,
                     "cannot deregister member, will retry");
-                return self.back_off();
+                self.failed_at = Some(Instant::now());
+                return;
             }
         }
     }
@@ -73,16 +74,6 @@ impl StaleNodes {
         let now = Instant::now();
         let since = |id: NodeId| (id, self.since.get(&id).copied().unwrap_or(now));
         self.since = nodes.filter(|id| is_unknown(*id)).map(since).collect();
-    }
-
-    /// Starts the backoff after a failed removal.
-    fn back_off(&mut self) {
-        self.failed_at = Some(Instant::now());
-    }
-
-    /// Whether the backoff after a failed removal is still running.
-    fn is_backing_off(&self) -> bool {
-        self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY)
     }
 
     /// Whether the node has been missing from the member list long enough to be removed.

@@ -157,14 +157,19 @@ impl Survey {
     }
 }
 
-fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
-    let not_a_server = || RecoverError::NotAServer {
-        dir: path.to_owned(),
-    };
+fn load_raft_id(dir: &DataDir, path: &Path) -> Result<RaftId, RecoverError> {
     let raft_id = dir.known_raft_id().map_err(RecoverError::DataDir)?;
-    let raft_id = raft_id.ok_or_else(not_a_server)?;
-    let ledger: Option<Ledger> = dir.load(bootstrap::RECORD).map_err(RecoverError::DataDir)?;
-    let ledger = ledger.unwrap_or_default();
+    raft_id.ok_or_else(|| RecoverError::NotAServer { dir: path.into() })
+}
+
+fn load_ledger(dir: &DataDir) -> Result<Ledger, RecoverError> {
+    let ledger = dir.load(bootstrap::RECORD).map_err(RecoverError::DataDir)?;
+    Ok(ledger.unwrap_or_default())
+}
+
+fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
+    let raft_id = load_raft_id(dir, path)?;
+    let ledger = load_ledger(dir)?;
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
     // The bootstrap record (`ledger`) alone does not show whether the cluster exists: the process
     // may have crashed after raft's first commit but before updating the ledger. Any log entry

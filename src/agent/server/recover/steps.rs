@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{BrokenOff, Left, RecoverError, Survey, backup, peers_json, survey};
+use super::{
+    BrokenOff, Left, RecoverError, Survey, backup, load_ledger, load_raft_id, peers_json, survey,
+};
 use crate::agent::membership::cluster_id;
 use crate::agent::server::{bootstrap, removed};
-use crate::bootstrap::Ledger;
 use crate::datadir::DataDir;
 use crate::raft::offline::{self, StoredPeer, Upto};
 use crate::types::{ClusterId, RaftId};
@@ -124,10 +125,7 @@ impl Recovery {
         let Some(intent) = Self::begun(dir)? else {
             return Ok(None);
         };
-        let raft_id = dir.known_raft_id().map_err(RecoverError::DataDir)?;
-        let raft_id = raft_id.ok_or_else(|| RecoverError::NotAServer {
-            dir: path.to_owned(),
-        })?;
+        let raft_id = load_raft_id(dir, path)?;
         Ok(Some(Self {
             dir: dir.clone(),
             path: path.to_owned(),
@@ -236,17 +234,11 @@ impl Recovery {
     }
 
     fn is_ledger_old(&self) -> bool {
-        let ledger: Result<Option<Ledger>, _> = self.dir.load(bootstrap::RECORD);
-        ledger
-            .is_ok_and(|ledger| ledger.unwrap_or_default().raft_cluster() == Some(self.intent.from))
+        load_ledger(&self.dir).is_ok_and(|ledger| ledger.raft_cluster() == Some(self.intent.from))
     }
 
     fn write_ledger(&self) -> Result<(), RecoverError> {
-        let ledger: Option<Ledger> = self
-            .dir
-            .load(bootstrap::RECORD)
-            .map_err(RecoverError::DataDir)?;
-        let next = ledger.unwrap_or_default().recovered(self.intent.to);
+        let next = load_ledger(&self.dir)?.recovered(self.intent.to);
         let next = next.ok_or_else(|| RecoverError::NoCluster {
             dir: self.path.clone(),
         })?;
@@ -268,7 +260,7 @@ mod tests {
     #[test]
     fn the_bytes_of_the_records_of_a_recovery_are_pinned() {
         crate::formats::pin::<Intent>("record-recovery");
-        crate::formats::pin::<Ledger>("record-founding");
+        crate::formats::pin::<crate::bootstrap::Ledger>("record-founding");
         crate::formats::pin::<ClusterId>("record-cluster");
     }
 }

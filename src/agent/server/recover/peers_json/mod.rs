@@ -20,6 +20,7 @@ use tracing::{info, warn};
 
 use super::steps::{Intent, Recovery};
 use super::{RecoverError, backup, survey};
+use crate::agent::common::join_with;
 use crate::autopilot::majorities_meet;
 use crate::bootstrap::MEMBERS_MAX;
 use crate::datadir::DataDir;
@@ -239,31 +240,21 @@ fn resolve<'a>(id: &str, stored: &'a Stored) -> Result<&'a StoredPeer, RecoverEr
         (None, [peer]) => Ok(*peer),
         (None, []) => Err(wrong(format!(
             "id {id} is no server of the last raft configuration; its servers are {}",
-            listed(&stored.peers.iter().collect::<Vec<_>>())
+            listed(stored.peers.iter())
         ))),
         (None, several) => Err(wrong(format!(
             "node id {id} belongs to several raft nodes; name one by its raft id: {}",
-            listed(several)
+            listed(several.iter().copied())
         ))),
     }
 }
 
-fn listed(peers: &[&StoredPeer]) -> String {
-    let texts: Vec<String> = peers
-        .iter()
-        .map(|entry| {
-            let Peer {
-                node_id,
-                name,
-                rpc_addr,
-            } = &entry.peer;
-            format!(
-                "{name} at {rpc_addr} (node id {node_id}, raft id {})",
-                entry.id
-            )
-        })
-        .collect();
-    texts.join(", ")
+fn listed<'a>(peers: impl Iterator<Item = &'a StoredPeer>) -> String {
+    let texts = peers.map(|StoredPeer { id, peer, .. }| {
+        let (name, addr, node_id) = (&peer.name, peer.rpc_addr, peer.node_id);
+        format!("{name} at {addr} (node id {node_id}, raft id {id})")
+    });
+    join_with(texts, ", ")
 }
 
 /// The cluster's id after the change. It stays the same if every majority of the old voters
