@@ -59,7 +59,7 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         match update(&node, parts.config.node_name.as_str(), own).await {
             Ok(true) => pause = INTERVAL_MAX.min(pause * 2),
             Ok(false) => pause = INTERVAL.max(pause / 2),
-            Err(error) => debug!(target: "agent", %error, "network coordinate not published"),
+            Err(error) => debug!(target: "agent", %error, "cannot publish the network coordinate"),
         }
     }
 }

@@ -99,7 +99,7 @@ async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener>
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
         }
         if UnixStream::connect(path).await.is_ok() {
-            let why = "another process listens there; stop it, or use another path";
+            let why = "another process is listening on it; stop it, or use another path";
             return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
         }
         warn!(target: "agent", path = %path.display(), "Replacing socket");
@@ -115,8 +115,9 @@ async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener>
 /// Sets the owner and mode of a socket as configured.
 fn set_owner_and_mode(path: &Path, owner: &UnixSockets) -> io::Result<()> {
     let unknown = |setting: &str, name: &str| {
-        let why =
-            format!("{setting} = {name:?} is not known on this machine; take a name or an id");
+        let why = format!(
+            "{setting} = {name:?} is not known on this machine; use an existing name or a numeric id"
+        );
         io::Error::new(io::ErrorKind::InvalidInput, why)
     };
     let id = |setting, name: &Option<String>, look_up: fn(&str) -> Option<u32>| {

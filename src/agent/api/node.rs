@@ -230,8 +230,7 @@ impl Node for AgentNode {
             match &self.parts.founding {
                 Some(founding) => founding.abandon().await,
                 None => Err(NodeError::Invalid(
-                    "this agent is a client and takes part in no bootstrap; ask a server"
-                        .to_owned(),
+                    "this agent is a client; run this command against a server".to_owned(),
                 )),
             }
         }

@@ -29,7 +29,7 @@ pub(crate) async fn run(node: impl Node) {
             if let Err(error) = send(addr, &lines).await
                 && let Some(count) = failed.tell()
             {
-                warn!(target: "agent", addr, %error, count, "metrics not sent");
+                warn!(target: "agent", addr, %error, count, "cannot send metrics");
             }
         }
     }

@@ -64,7 +64,7 @@ pub(super) fn notice(sources: &Sources, seen: &StatusTracker, notice: Notice) {
                 reason = %reason, error = detail(source), "Retry join failed");
         }
         Notice::Rests => {
-            debug!(target: "agent", "joined a cluster with a leader; looking for other agents rarely");
+            debug!(target: "agent", "joined a cluster with a leader; reducing the discovery rate");
         }
         Notice::Woken(waker) => {
             debug!(target: "agent", why = cause(waker), "looking for other agents again");

@@ -96,7 +96,7 @@ impl Agent {
         tokio::select! {
             Some(end) = self.ends.recv() => end,
             Some(task) = self.panics.recv() => End::Failed(format!("task `{task}` panicked")),
-            () = self.parts.gossip.ended() => End::Failed("gossip ended".to_owned()),
+            () = self.parts.gossip.ended() => End::Failed("gossip stopped unexpectedly".to_owned()),
         }
     }
 

@@ -82,7 +82,7 @@ async fn supervise(
 fn describe_end(end: &End) -> String {
     match end {
         End::Left => "left the cluster".to_owned(),
-        End::Restart => "starting again".to_owned(),
+        End::Restart => "restarting".to_owned(),
         End::Failed(why) => why.clone(),
     }
 }
@@ -155,7 +155,7 @@ impl Signals {
 async fn finish(agent: Agent, end: End) -> Option<u8> {
     match &end {
         End::Left => info!(target: "agent", "left the cluster"),
-        End::Restart => info!(target: "agent", "starting again"),
+        End::Restart => info!(target: "agent", "restarting"),
         End::Failed(why) => error!(target: "agent", error = %why, "agent failed"),
     }
     agent.stop().await;

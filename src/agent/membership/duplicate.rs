@@ -61,8 +61,8 @@ pub(crate) async fn run(
 /// setting is to blame. Otherwise the data directory was copied.
 const fn advice(is_id_configured: bool) -> &'static str {
     if is_id_configured {
-        "a live agent has the node id that is configured here: take node_id (-node-id) out of the \
-         configuration, or give another one"
+        "a live agent has the node id that is configured here: remove node_id (-node-id) from the \
+         configuration, or set a different id"
     } else {
         "this data directory is a copy of a live agent's: remove it, and the agent starts as a new one"
     }

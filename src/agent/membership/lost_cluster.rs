@@ -58,10 +58,10 @@ fn prose(dir: &DataDir, own: ClusterId, other: ClusterId, conflict: &Conflict) -
     let dir = dir.path().map(PathBuf::from).unwrap_or_default();
     let file = dir.join(format!("{RECORD}.record"));
     format!(
-        "this client belongs to cluster {own}, of which no server is here; {} at {} belongs to \
-         cluster {other}; if that took the place of the old one, as after a recovery, stop what is \
-         left of the old one, then this agent, remove {} and start it again: a client holds \
-         nothing else of its cluster",
+        "this client belongs to cluster {own}, but none of its servers is alive; {} at {} belongs \
+         to cluster {other}; if that cluster replaced the old one, as after a recovery, stop the \
+         rest of the old cluster, then stop this agent, remove {} and start it again; a client \
+         stores no other cluster state",
         conflict.theirs,
         conflict.theirs.addr,
         file.display()

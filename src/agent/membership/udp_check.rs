@@ -32,7 +32,7 @@ pub(crate) async fn run(gossip: Gossip) {
         };
         if failed_checks == WARN_AFTER_CHECKS {
             let addr = gossip.own().gossip_addr;
-            warn!(target: "agent", %addr, "no datagrams of other members arrive: check whether \
+            warn!(target: "agent", %addr, "no UDP packets received from other members: check whether \
                  `advertise_addr` is an address of this machine and its gossip port is open for UDP");
         }
         before = now;

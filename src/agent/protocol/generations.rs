@@ -28,15 +28,13 @@ type MemberWatch = watch::Receiver<Arc<[Member]>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Stale {
     /// The sender is not in gossip's member list, at least not yet.
-    #[error("the sender is not a member here yet")]
+    #[error("the sender is not in this server's member list yet")]
     Unknown,
     /// Gossip knows a process with the sender's node id that started later than the sender.
-    #[error("node-id-conflict: a process that was started later is the member with this node id")]
+    #[error("node-id-conflict: a newer process is using this node id")]
     Past,
     /// A process with the sender's node id that started earlier is still a live member.
-    #[error(
-        "node-id-conflict: a process that was started earlier is the living member with this node id"
-    )]
+    #[error("node-id-conflict: an older process with this node id is still alive")]
     Claimed,
 }
 

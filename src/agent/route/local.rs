@@ -123,7 +123,7 @@ impl Local {
                 Box::pin(voters::transfer(&self.raft, to.as_deref())).await
             }
             Request::Raft(_) | Request::Founding(_) | Request::Why => {
-                Response::Failed(NodeError::Invalid("not a request for the state".to_owned()))
+                Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
         }
     }

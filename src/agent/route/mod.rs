@@ -270,7 +270,9 @@ impl Router {
         };
         match protocol::decode(&answer) {
             Ok(response) => verdict(response),
-            Err(error) => Attempt::Fatal(NodeError::Failed(format!("answer of {to}: {error}"))),
+            Err(error) => Attempt::Fatal(NodeError::Failed(format!(
+                "invalid response from {to}: {error}"
+            ))),
         }
     }
 }
@@ -292,13 +294,13 @@ fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt
     match (error.outcome(), request) {
         (Outcome::NotSent, _) => Attempt::Again(NodeError::NoLeader),
         (Outcome::Unknown, Request::Write(_)) => Attempt::Fatal(NodeError::Failed(format!(
-            "the write may or may not have been done: {to} went away while it was under way \
+            "the write may or may not have been done: {to} stopped responding during the request \
              ({error}); read the key before writing again"
         ))),
         (Outcome::Unknown, request) if request.is_change() => {
             Attempt::Fatal(NodeError::Failed(format!(
-                "the change may or may not have been made: {to} went away while it was under way \
-             ({error}); look at the raft configuration before asking again"
+                "the change may or may not have been made: {to} stopped responding during the \
+                 request ({error}); check the raft configuration before retrying"
             )))
         }
         _ => Attempt::Again(text),

@@ -54,7 +54,8 @@ pub(crate) async fn remove(
         // record, and may have removed the server first.
         Err(error) if raft.status().peer(id).is_some() => {
             Response::Failed(NodeError::Failed(format!(
-                "{error}; the removal of {called} ({id}) is noted, and the leader makes it as soon as it can"
+                "{error}; the removal of {called} ({id}) is recorded, and the leader will \
+                 complete it as soon as possible"
             )))
         }
         _ => Response::Changed,
@@ -134,7 +135,7 @@ fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus
         several => {
             let ids = join_with(several.iter().map(|entry| entry.id), ", ");
             Err(NodeError::Invalid(format!(
-                "several servers have that name; name one by its raft id: {ids}"
+                "several servers match; specify one by its raft id: {ids}"
             )))
         }
     }
@@ -169,7 +170,7 @@ fn check(status: &Status, removed: RaftId, within: Duration) -> Result<(), NodeE
     let left = voters.len().saturating_sub(1);
     let answer = answering.iter().filter(|voter| **voter != removed).count();
     Err(NodeError::Failed(format!(
-        "without it {left} voters would be left, of which {answer} answer: no quorum; bring the \
-         others back or add servers first"
+        "removing this server would leave {left} voters with {answer} responding: no quorum; \
+         bring the others back or add servers first"
     )))
 }

@@ -50,9 +50,9 @@ impl Parts {
         if let Some(raft) = &self.raft {
             self.hand_over(raft, &mut failed).await;
         }
-        self.why.tell("telling the others".to_owned());
+        self.why.tell("notifying the other members".to_owned());
         self.gossip.leave().await;
-        self.why.tell("gone from the gossip".to_owned());
+        self.why.tell("left the gossip pool".to_owned());
         let is_out = self.wait_until_removed(failed).await;
         if is_out {
             self.remember_leave().await;
@@ -63,8 +63,8 @@ impl Parts {
             return Ok(self.why.stages());
         }
         Err(NodeError::Failed(format!(
-            "it has left, but was not removed as voter within {} s: start it again, or take it out by \
-             `quorate operator raft remove-peer` at a server that has a leader",
+            "the server has left, but was not removed as voter within {} s: start it again, or \
+             remove it with `quorate operator raft remove-peer` on a server that has a leader",
             REMOVAL_TIMEOUT.as_secs()
         )))
     }

@@ -106,7 +106,7 @@ impl Settings {
             rpc,
             https,
         } = Self::read(reload).inspect_err(|mistakes| {
-            error!(target: "agent", error = mistakes, "settings not reloaded, the old ones stay");
+            error!(target: "agent", error = mistakes, "settings not reloaded, keeping the previous settings");
         })?;
         let before = self.now();
         let is_switched = gossip_keys::are_switched(&before, &next);

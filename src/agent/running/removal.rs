@@ -34,7 +34,7 @@ async fn stop(parts: &Parts, verdict: Verdict) {
     let stored = parts.dir.work(move |dir| dir.store(RECORD, &verdict)).await;
     if let Err(error) = stored {
         error!(target: "agent.server", error = %chain(&error),
-            "cannot record the removal; the next start asks again");
+            "cannot record the removal; the next start will check with the other servers again");
     }
     info!(target: "agent.server", reason = RECORD, "leaving the cluster");
     tokio::join!(parts.gossip.leave(), sleep(SHOWN_FOR));

@@ -30,9 +30,9 @@ impl Verdict {
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
         let dir = dir.path().map(PathBuf::from).unwrap_or_default();
         format!(
-            "removed: an operator took this server (raft id {}) out of cluster {} at {}{through} \
-             (raft index {index}); it does not come back with this data: move the data directory \
-             {} away and start it again, and it joins as a new server",
+            "removed: an operator removed this server (raft id {}) from cluster {} at {}{through} \
+             (raft index {index}); it cannot rejoin with this data: move the data directory {} \
+             away and start it again, and it joins as a new server",
             removal.raft_id,
             self.cluster,
             rfc3339(removal.at_ms),

@@ -35,9 +35,9 @@ pub(super) fn leader_unreached(leader: &Leader) -> Said {
     Said {
         reason: Reason::PortUnreached,
         line: format!(
-            "the leader {name} is heard, but its server port {addr} has not answered for {} s, \
-             so requests through this server fail; open that port for this server, or correct \
-             `advertise_addr` of {name}",
+            "heartbeats from the leader {name} arrive, but its server port {addr} has not \
+             answered for {} s, so requests through this server fail; open that port for this \
+             server, or correct `advertise_addr` of {name}",
             LEADER_SILENT_AFTER.as_secs()
         ),
         missing: vec![name.clone()],
@@ -61,7 +61,10 @@ pub(crate) async fn of_servers(
             None if member.status == MemberStatus::Alive => {
                 peers.table(|table, _| table.reason(server.raft_id))
             }
-            None => Err(format!("not asked: gossip says {}", member.status.as_str())),
+            None => Err(format!(
+                "not queried: its gossip status is {}",
+                member.status.as_str()
+            )),
         };
         Some(ServerWord {
             name: member.says.name.to_string(),

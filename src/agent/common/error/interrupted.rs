@@ -56,14 +56,16 @@ impl fmt::Display for Left {
             ),
             Self::Begun { asking } => write!(
                 f,
-                "the recovery has begun, but nothing is changed yet: correct this, then run --apply again \
-                 or start the server, which does all of it; to cancel the recovery instead, remove {}",
+                "the recovery has begun, but nothing is changed yet: correct this, then run \
+                 --apply again or start the server, which runs the recovery; to cancel the \
+                 recovery instead, remove {}",
                 join_with(asking.iter().map(|path| path.display()), " and ")
             ),
             Self::Half { backup } => write!(
                 f,
-                "the recovery is half done and cannot be cancelled: correct this, then run --apply again \
-                 or start the server, which finishes it; what was there before is in {}",
+                "the recovery is half done and cannot be cancelled: correct this, then run \
+                 --apply again or start the server, which finishes it; the previous data is backed \
+                 up in {}",
                 backup.display()
             ),
             Self::Noted { record } => write!(
@@ -72,7 +74,7 @@ impl fmt::Display for Left {
                  start the server, which removes it",
                 record.display()
             ),
-            Self::Done => f.write_str("the recovery is done all the same: start the server"),
+            Self::Done => f.write_str("the recovery is done despite this error: start the server"),
         }
     }
 }

@@ -60,9 +60,10 @@ pub enum AgentError {
     /// Consul's wording.
     #[error(
         "refusing to rejoin cluster because server has been offline for more than the configured \
-         server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the setting \
-         if the other servers were off as well, for their data may be in {} alone; only if the others \
-         run and serve, remove that directory, and this server comes back as a new one",
+         server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
+         setting if the other servers were offline too, because {} may hold the only copy of the \
+         data; only if the others are running and healthy, remove that directory to rejoin as a \
+         new server",
         dir.display()
     )]
     TooOld {
@@ -149,6 +150,6 @@ pub enum AgentError {
         source: std::io::Error,
     },
     /// The process cannot register its signal handlers.
-    #[error("listen to signals: {0}")]
+    #[error("register signal handlers: {0}")]
     Signals(#[source] std::io::Error),
 }

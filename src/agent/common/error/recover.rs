@@ -14,7 +14,7 @@ use crate::types::RaftId;
 pub enum RecoverError {
     /// An agent uses the data directory.
     #[error(
-        "an agent runs on {}{}; stop it first",
+        "an agent is running on {}{}; stop it first",
         dir.display(),
         pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
     )]
@@ -35,8 +35,8 @@ pub enum RecoverError {
     },
     /// The server is in no cluster.
     #[error(
-        "the server of {} is in no cluster, so there is nothing to recover; start it, and it joins \
-         or founds one",
+        "the server of {} is in no cluster, so there is nothing to recover; start it to join or \
+         bootstrap a cluster",
         dir.display()
     )]
     NoCluster {

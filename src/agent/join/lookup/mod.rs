@@ -129,7 +129,7 @@ impl Lookup {
         let mut logged = lock(&self.logged);
         for step in notes.steps() {
             if logged.insert(step.clone()) {
-                tracing::info!(target: "agent", source = %query, step = %step, "join source chose its own settings");
+                tracing::info!(target: "agent", source = %query, step = %step, "join source auto-detected a setting");
             }
         }
     }

@@ -21,7 +21,7 @@ impl Founding {
         let ledger = ledger_store.ledger().clone();
         self.check_blocked(&ledger, &bootstrap::decide(&self.view(&ledger_store)))?;
         let (Some(proposal), Some(next)) = (ledger.bound(), ledger.abandoned()) else {
-            return Err(refusal("this server takes part in no unfinished bootstrap"));
+            return Err(refusal("no bootstrap is in progress on this server"));
         };
         let own = self.settings.server.raft_id;
         let others = proposal
@@ -52,13 +52,13 @@ impl Founding {
                 )));
             }
             Seat::Blank => {
-                return Err(refusal("this server takes part in no unfinished bootstrap"));
+                return Err(refusal("no bootstrap is in progress on this server"));
             }
-            Seat::Wiping(_) => return Err(refusal("the bootstrap is over already")),
+            Seat::Wiping(_) => return Err(refusal("the bootstrap was already aborted")),
             Seat::Preparing(_) | Seat::Promised { .. } | Seat::Founding(_) => {}
         }
         if self.raft_state() == Raft::Committed {
-            return Err(refusal("the new cluster exists already"));
+            return Err(refusal("the new cluster already exists"));
         }
         let said = self.said();
         let was_blocked = said.reason == Reason::FoundingBlocked;

@@ -56,7 +56,7 @@ impl Founding {
     /// or it has found more than one cluster.
     fn obstacle(&self) -> Option<String> {
         if !*self.sources_tried.borrow() {
-            return Some("not all sources have been heard yet".to_owned());
+            return Some("not all join sources have been tried yet".to_owned());
         }
         conflicts::ambiguity(&self.deps.gossip)
             .map(|torn| format!("{}: {}", torn.reason, torn.line))

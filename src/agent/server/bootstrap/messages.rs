@@ -41,10 +41,10 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     let is_memory = missing.is_empty() && with(MemberStatus::Alive).next().is_none();
     let mut line = format!("cluster {cluster} exists; waiting to be added to it");
     if is_memory {
-        line.push_str("; none of its servers is known now, only this data directory remembers it");
+        line.push_str("; none of its servers is known now, only this data directory refers to it");
     }
     if !missing.is_empty() {
-        line.push_str("; these of its servers do not answer: ");
+        line.push_str("; unresponsive servers: ");
         line.push_str(&missing.join(", "));
     }
     Said {

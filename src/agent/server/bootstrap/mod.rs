@@ -143,7 +143,7 @@ impl Founding {
             .await
         {
             warn!(target: "agent.server", error = %chain(&error),
-                "cannot remove the marker of an empty raft log; the next start will");
+                "cannot remove the marker of an empty raft log, will retry at the next start");
         }
     }
 
@@ -372,7 +372,7 @@ fn log_change(change: Change) {
         }
         Change::Released(cluster) => {
             warn!(target: "agent.server", cluster_id = %cluster,
-                "the proposal failed; this server is free for another one");
+                "the bootstrap proposal failed; this server can accept a new one");
         }
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
 /// owner of the data directory. A command run by root must not leave files that the agent's user
 /// cannot read or replace.
 pub(super) fn restore_ownership(dir: &Path, name: &str) -> Result<(), RecoverError> {
-    let here = fs::metadata(dir).map_err(RecoverError::file("look at", dir))?;
+    let here = fs::metadata(dir).map_err(RecoverError::file("stat", dir))?;
     let owner = (here.uid(), here.gid());
     let is_record = |path: &PathBuf| {
         let path = path.to_string_lossy();
@@ -84,7 +84,7 @@ fn chown_all(dir: &Path, owner: (u32, u32)) -> Result<(), RecoverError> {
 fn chown(path: &Path, (user, group): (u32, u32)) -> Result<(), RecoverError> {
     let now = path
         .symlink_metadata()
-        .map_err(RecoverError::file("look at", path))?;
+        .map_err(RecoverError::file("stat", path))?;
     if now.uid() == user {
         return Ok(());
     }

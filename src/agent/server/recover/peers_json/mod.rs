@@ -33,11 +33,11 @@ const BYTES_MAX: u64 = 64 * 1024;
 
 /// The text of `peers.info`.
 const INFO: &str = "\
-The file peers.json in this folder is for one purpose: to tell servers whose
-cluster has lost its quorum who votes from now on. There is none in normal work.
+The file peers.json in this directory sets the voters of a cluster that has
+lost its quorum. It does not exist during normal operation.
 
-Stop every server that is left. Write the same peers.json on each of them, and
-start them. It lists the servers that are left, and no other:
+Stop all remaining servers, write the same peers.json on each of them, and
+start them again. The file must list exactly the remaining servers:
 
 [
   {\"id\": \"8a0c4f7e-1111-2222-3333-444455556666\", \"address\": \"192.0.2.11:8300\"},
@@ -46,11 +46,11 @@ start them. It lists the servers that are left, and no other:
 
 An id is a node id or a raft id, as `quorate operator raft list-peers` and
 `quorate operator raft recover -data-dir DIR --plan` show them; add
-\"non_voter\": true for a server that shall not vote. Once it is applied the file
-is removed. A copy of what it changed stays in the data directory.
+\"non_voter\": true for a server that should not vote. The file is removed once it
+has been applied. A backup of the previous data stays in the data directory.
 
-For a single server that is left, `quorate operator raft recover` does the same,
-says first what will be lost, and needs no file.
+If only one server remains, `quorate operator raft recover` does the same
+without a file, and first shows what will be lost.
 ";
 
 /// One server in `peers.json`. Unknown keys are errors, because ignoring a misspelt `non_voter`
@@ -93,8 +93,8 @@ pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let peers = configuration(entries, &found.stored)?;
     if peers.iter().all(|peer| peer.id != found.raft_id) {
         return Err(wrong(format!(
-            "it leaves out this server, whose raft id is {}; name it, or leave the server stopped and \
-             start it later with an empty data directory",
+            "it leaves out this server, whose raft id is {}; add it, or leave the server stopped \
+             and start it later with an empty data directory",
             found.raft_id
         )));
     }
@@ -180,7 +180,8 @@ fn parse(text: &[u8]) -> Result<Vec<Entry>, RecoverError> {
     }
     if serde_json::from_str::<Vec<String>>(&text).is_ok_and(|old| !old.is_empty()) {
         return Err(wrong(
-            "a list of addresses is the form of raft protocol 2; list objects with id and address",
+            "a list of addresses is the format of raft protocol 2; list objects with id and \
+             address",
         ));
     }
     let entries: Vec<Entry> =
@@ -239,7 +240,7 @@ fn resolve<'a>(id: &str, stored: &'a Stored) -> Result<&'a StoredPeer, RecoverEr
         (Some(peer), _) => Ok(peer),
         (None, [peer]) => Ok(*peer),
         (None, []) => Err(wrong(format!(
-            "id {id} is no server of the last raft configuration; its servers are {}",
+            "id {id} is not in the last raft configuration; its servers are {}",
             listed(stored.peers.iter())
         ))),
         (None, several) => Err(wrong(format!(
