@@ -7,8 +7,8 @@ use super::{Probe, Question, Table};
 use crate::types::{RaftId, Reason};
 use crate::why::Told;
 
-/// Response times are compared in steps of this size, so that similar servers rank equally. One
-/// step exceeds the jitter caused by an idle datacenter network and a busy server.
+/// Response times are rounded down to a multiple of this, so that similar servers rank equally. It
+/// exceeds the usual jitter from an idle datacenter network and a busy server.
 const LATENCY_STEP: Duration = Duration::from_millis(2);
 
 impl Table {

@@ -35,7 +35,7 @@ pub struct Probe {
     pub question: Question,
 }
 
-/// The kinds of probe. All are plain queries: a server promises nothing by responding.
+/// The kinds of probe. All are read-only queries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Question {
     /// Requests the server's readiness status and, if it is not ready, the reason.
@@ -126,8 +126,9 @@ struct History {
     contact: Option<(Contact, Duration)>,
     /// The leaders that the server reported in the last two probe rounds.
     leaders: [Option<Leader>; 2],
-    /// When the server last sent this agent a bootstrap message. Before its first message, this is
-    /// when the wait for it began. `None` if no message is expected.
+    /// When the server last sent this agent a bootstrap message, or when this agent started to
+    /// expect the first one. `None` if no message is expected. A long silence suggests that this
+    /// agent's port is blocked.
     bootstrap_message_at: Option<Duration>,
 }
 

@@ -16,18 +16,21 @@ use super::{Leader, Probe, Question, Row, Table};
 use crate::types::{ClusterId, NodeId, RaftId};
 
 /// How long probes of the leader's port must fail before the port is reported unreachable. This
-/// spans four probes, yet lets client agents learn of the problem and report it within ten seconds.
+/// covers four probes. It leaves clients enough time to learn of the problem from this server and
+/// to report it within ten seconds of its start.
 pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
-/// How long an expected incoming message may be missing before this server's port is considered
-/// unreachable. Bootstrapping servers send a query every second and may wait a second for the
-/// response; a leader sends ten heartbeats a second and reconnects within a second.
+/// If expected messages do not arrive for this long, this server considers its own port
+/// unreachable. Normal gaps are shorter. A bootstrapping server queries at least every two seconds
+/// (one second of interval, one of timeout). A leader sends ten heartbeats a second and reconnects
+/// within a second.
 pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
 /// A leader assumes that its port is blocked, and transfers leadership, after this many probe
 /// rounds without an incoming request. By then the other servers have reported the problem. Rounds
 /// are counted instead of seconds, so that time in which the process was suspended does not count.
 pub const UNPROBED_ROUNDS: u32 = 10;
-/// A server that has not responded for this long is assumed unable to vote. This spans two probes,
-/// so unresponsive servers are known by the time a missing leader is reported.
+/// A server that has not responded for this long (two probes) is assumed unable to vote. This is
+/// shorter than the delay before a missing leader is reported, so that the report can name such
+/// servers.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// How long after a TLS error a new server is probed again. Until then it is not added to raft.
 /// Short, so that an operator who fixes a TLS file sees the effect within seconds.

@@ -27,8 +27,8 @@ const INTERVAL: Duration = Duration::from_secs(15);
 /// Maximum interval between comparisons, so that a real move is still published within minutes.
 const INTERVAL_MAX: Duration = Duration::from_mins(4);
 
-/// Maximum jitter added to the interval per cluster member. A cluster of any size then compares at
-/// most eight coordinates per second on average.
+/// Each cluster member adds up to this much jitter to the interval. Larger clusters thus compare
+/// less often, which keeps the total at no more than eight comparisons per second on average.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
 /// Minimum distance that the coordinate must move to be published again, in seconds of round-trip
@@ -36,8 +36,8 @@ const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 /// availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 
-/// Minimum move that is published, as a fraction of the coordinate's distance from the origin. It
-/// applies in addition to `MOVE_MIN`, because slow links have more jitter.
+/// A move is published only if it also exceeds this fraction of the coordinate's distance from the
+/// origin. `MOVE_MIN` alone is not enough on slow links, which have more jitter.
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
@@ -51,8 +51,8 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         let Some(own) = node.coordinate() else {
             return std::future::pending().await;
         };
-        // Wait until this node is in the catalogue and no server runs version 0.1, which can
-        // neither read nor store coordinates.
+        // Skip this round if the node is not in the catalogue yet, or if a server runs version 0.1.
+        // That version can neither read nor store coordinates.
         if upgrade::has_older(&parts.gossip.members()) || !*parts.registered.borrow() {
             continue;
         }

@@ -33,7 +33,7 @@ pub(crate) fn serve(dns: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<Soc
     let catalog = Arc::new(AgentCatalog {
         parts: Arc::clone(parts),
         node: AgentNode::new(Arc::clone(parts)),
-        ready: ServiceCache::default(),
+        cache: ServiceCache::default(),
     });
     let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {
         settings.changed().await.ok()?;
@@ -49,7 +49,7 @@ pub(crate) fn serve(dns: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<Soc
 struct AgentCatalog {
     parts: Arc<Parts>,
     node: AgentNode,
-    ready: ServiceCache,
+    cache: ServiceCache,
 }
 
 impl Catalog for AgentCatalog {
@@ -58,7 +58,7 @@ impl Catalog for AgentCatalog {
         // router would cost more than the lookup itself.
         let local = self.parts.router.local().filter(|_| is_stale);
         if let Some((state, age)) = local.and_then(Local::state) {
-            let answer = self.ready.answer(&state, &query);
+            let answer = self.cache.answer(&state, &query);
             return std::future::ready(Ok(Found { answer, age })).boxed();
         }
         let consistency = if is_stale {
@@ -165,21 +165,21 @@ mod tests {
 
     #[test]
     fn a_service_is_put_together_anew_only_after_a_change_of_it() {
-        let (mut state, ready) = (State::default(), ServiceCache::default());
+        let (mut state, cache) = (State::default(), ServiceCache::default());
         let query = Query::Instances {
             service: Some("db".to_owned()),
         };
         state.apply(1, &register(5432));
-        let first = ready.answer(&state, &query);
+        let first = cache.answer(&state, &query);
         state.apply(
             2,
             &Command::KvDeleteTree {
                 prefix: String::new(),
             },
         );
-        assert!(Arc::ptr_eq(&first, &ready.answer(&state, &query)));
+        assert!(Arc::ptr_eq(&first, &cache.answer(&state, &query)));
         state.apply(3, &register(5433));
-        assert_eq!(*ready.answer(&state, &query), state.query(&query).1);
+        assert_eq!(*cache.answer(&state, &query), state.query(&query).1);
         assert_ne!(*first, state.query(&query).1);
     }
 

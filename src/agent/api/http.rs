@@ -179,7 +179,7 @@ mod tests {
     use crate::tls::Caller;
     use crate::tls::make::{Ca, Wish};
 
-    /// The settings of a server in memory that opens only the ports in this text.
+    /// The settings of an in-memory server without DNS, extended by the HCL in `text`.
     fn settings(text: &str) -> Config {
         dev_config(&["--dns-port=-1", &format!("--hcl={text}")])
     }
@@ -250,7 +250,7 @@ mod tests {
     }
 
     /// Accepts one request, answers 200, and returns its body.
-    async fn hear(listener: &TcpListener) -> String {
+    async fn receive(listener: &TcpListener) -> String {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut text = String::new();
         loop {
@@ -280,13 +280,13 @@ mod tests {
              http_handler_config {{ path = \"http://{addr}/\" }} }}"
         ));
         let agent = Agent::start(config).await.unwrap();
-        assert_eq!(hear(&listener).await, "null");
+        assert_eq!(receive(&listener).await, "null");
         let http = agent.http_addr().unwrap().to_string();
         let client = Client::new(Some(&http), None).unwrap();
         let value = Bytes::from_static(b"blue");
         client.put("/v1/kv/", "a", &[], value).await.unwrap();
-        let told = hear(&listener).await;
-        assert!(told.contains("\"Value\":\"Ymx1ZQ==\""), "{told}");
+        let text = receive(&listener).await;
+        assert!(text.contains("\"Value\":\"Ymx1ZQ==\""), "{text}");
         agent.stop().await;
     }
 
@@ -322,10 +322,10 @@ mod tests {
             user: Some("nobody-of-this-name".to_owned()),
             ..UnixSockets::default()
         };
-        let told = listen_at(&path, &owner).await.unwrap_err().to_string();
+        let text = listen_at(&path, &owner).await.unwrap_err().to_string();
         assert!(
-            told.contains("unix_sockets.user = \"nobody-of-this-name\""),
-            "{told}"
+            text.contains("unix_sockets.user = \"nobody-of-this-name\""),
+            "{text}"
         );
         assert!(!path.exists());
     }

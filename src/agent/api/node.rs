@@ -186,22 +186,22 @@ impl Node for AgentNode {
     }
 
     fn why_details(&self) -> Details {
-        let founding = self.parts.founding.as_ref();
+        let bootstrap = self.parts.bootstrap.as_ref();
         Details {
-            founding: founding.and_then(|founding| founding.progress().borrow().clone()),
+            founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
             listings: self.parts.why.listings(),
         }
     }
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {
-        let news = self.parts.why.news();
-        let Some(founding) = &self.parts.founding else {
-            return news.boxed();
+        let next_change = self.parts.why.next_change();
+        let Some(bootstrap) = &self.parts.bootstrap else {
+            return next_change.boxed();
         };
-        let mut progress = founding.progress();
+        let mut progress = bootstrap.progress();
         async move {
             tokio::select! {
-                () = news => {}
+                () = next_change => {}
                 Ok(()) = progress.changed() => {}
             }
         }
@@ -227,8 +227,8 @@ impl Node for AgentNode {
 
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
         async {
-            match &self.parts.founding {
-                Some(founding) => founding.abandon().await,
+            match &self.parts.bootstrap {
+                Some(bootstrap) => bootstrap.abandon().await,
                 None => Err(NodeError::Invalid(
                     "this agent is a client; run this command against a server".to_owned(),
                 )),

@@ -12,7 +12,7 @@ use crate::agent::protocol::generations::Generations;
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
-use crate::agent::server::bootstrap::Founding;
+use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::Speech;
 use crate::http::NodeError;
@@ -27,7 +27,7 @@ pub(crate) struct ServerPort {
     pub(crate) raft: Raft,
     pub(crate) local: Local,
     pub(crate) router: Arc<Router>,
-    pub(crate) founding: Arc<Founding>,
+    pub(crate) bootstrap: Arc<BootstrapDriver>,
     pub(crate) generations: Generations,
     pub(crate) peers: Arc<Peers>,
     pub(crate) why: Why,
@@ -55,7 +55,7 @@ impl ServerPort {
                 self.peers
                     .table(|table, now| table.note_bootstrap_message(from, now));
                 reply(async move {
-                    let answer = self.founding.answer(from, &message).await;
+                    let answer = self.bootstrap.answer(from, &message).await;
                     answer
                         .map(Response::Founding)
                         .map_err(|error| Refusal::new(chain(&error)))
@@ -98,7 +98,7 @@ impl ServerPort {
             cluster,
             has_committed,
         };
-        self.founding
+        self.bootstrap
             .admit(speech, &message)
             .await
             .map_err(Refusal::new)?;

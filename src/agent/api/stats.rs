@@ -12,7 +12,7 @@ use crate::services::Counts;
 /// The keys and values of one section of `quorate info`, such as `raft`.
 type Group = BTreeMap<String, String>;
 
-/// All groups with their current values.
+/// The current values of all sections.
 pub(crate) fn collect(parts: &Parts) -> Stats {
     let mut stats = Stats::new();
     stats.insert("agent".to_owned(), agent(parts.services.counts()));
@@ -100,7 +100,7 @@ fn quorate(parts: &Parts) -> Group {
         .unwrap_or_default();
     let mut own = group([
         ("cluster_id", cluster),
-        ("founding", parts.founding_state()),
+        ("founding", parts.bootstrap_state()),
     ]);
     if let Some(server) = parts.gossip.own().server() {
         own.insert("raft_id".to_owned(), server.raft_id.to_string());

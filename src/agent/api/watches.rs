@@ -23,17 +23,17 @@ const BACKOFF_MAX: Duration = Duration::from_mins(3);
 /// Runs the watches of the current settings, and restarts them after a reload. Never returns.
 pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
     let mut blocks: Vec<Value> = Vec::new();
-    let mut following = JoinSet::new();
+    let mut running = JoinSet::new();
     loop {
         let wanted = settings.borrow_and_update().definitions.watches.clone();
         if wanted != blocks {
-            following.shutdown().await;
+            running.shutdown().await;
             for block in &wanted {
                 // Parse errors can be ignored: invalid watches are rejected when the configuration
                 // is loaded.
                 let read = Loose::new(block.clone()).ok().map(WatchDefinition::read);
                 if let Some(Ok(watch)) = read {
-                    following.spawn(follow(api.clone(), watch));
+                    running.spawn(follow(api.clone(), watch));
                 }
             }
             blocks = wanted;
@@ -68,7 +68,7 @@ async fn follow(api: Api, watch: WatchDefinition) {
             continue;
         };
         match hand_over(&watch.handler, index, &news).await {
-            Ok(said) => debug!(target: "agent.watch", kind, output = said, "watch handler done"),
+            Ok(output) => debug!(target: "agent.watch", kind, output, "watch handler done"),
             Err(why) => {
                 warn!(target: "agent.watch", kind, error = why, "Failed to run watch handler");
             }

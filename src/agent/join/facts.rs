@@ -13,13 +13,13 @@ use crate::join::Event;
 use crate::types::{Member, MemberStatus};
 use crate::why::Told;
 
-/// After this time without a leader, the agent looks for other agents again. This is longer than
-/// any election.
+/// If there is no leader for this long, the agent queries its join sources again. This is longer
+/// than any election.
 const LEADERLESS: Duration = Duration::from_secs(10);
 
 impl JoinDriver {
     /// Removes the addresses of members that left, so that they are not joined again.
-    pub(super) fn without_leavers(&self, entry: Option<Entry>) -> Option<Entry> {
+    pub(super) fn without_left_members(&self, entry: Option<Entry>) -> Option<Entry> {
         let Some(Entry::Remembered(peers)) = entry else {
             return entry;
         };
@@ -61,16 +61,16 @@ impl JoinDriver {
             });
         }
         let servers = other_servers(members, own).count();
-        if servers < self.servers_before && servers < self.floor() {
+        if servers < self.servers_before && servers < self.servers_min() {
             self.handle(Event::BelowFloor);
         }
         self.servers_before = servers;
         self.check_leader();
     }
 
-    /// The number of other servers that should be alive; the join engine is told when fewer are. A
-    /// server expects all other voters, and a client expects one server.
-    fn floor(&self) -> usize {
+    /// The number of other servers that should be alive: all other voters on a server, and one on a
+    /// client. Falling below this number triggers a new round of joins.
+    fn servers_min(&self) -> usize {
         match &self.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
             None => 1,
@@ -84,13 +84,13 @@ impl JoinDriver {
     }
 
     pub(super) fn check_leader(&mut self) {
-        let is_led = if self.raft.is_some() {
+        let has_leader = if self.raft.is_some() {
             self.raft_view.borrow().leader.is_some()
         } else {
             let has_server = self.membership.cluster().is_some() && self.servers_before > 0;
-            has_server && !self.is_told_of_no_leader()
+            has_server && !self.server_reports_no_leader()
         };
-        match (is_led, self.leaderless) {
+        match (has_leader, self.leaderless) {
             (true, Some(_)) => {
                 self.leaderless = None;
                 self.handle(Event::LeaderKnown);
@@ -106,9 +106,11 @@ impl JoinDriver {
 
     /// On a client, whether the server that it probed reports having no leader. A working cluster
     /// may then exist at other addresses.
-    fn is_told_of_no_leader(&self) -> bool {
-        let word = self.told.borrow();
-        let said = word.as_ref().and_then(|word| word.as_ref().ok());
+    fn server_reports_no_leader(&self) -> bool {
+        let reported = self.server_status.borrow();
+        let said = reported
+            .as_ref()
+            .and_then(|reported| reported.as_ref().ok());
         said.is_some_and(Told::is_leaderless)
     }
 }

@@ -20,15 +20,15 @@ use crate::join::SourceId;
 /// takes effect quickly. Reading a typical file takes only about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The polling interval is at least the duration of the last read times this factor, which limits
-/// the cost of polling a large file.
+/// Limits the cost of polling a large file: after each read, wait at least this many times as long
+/// as the read took.
 const READ_TIME_FACTOR: u32 = 20;
 
 /// The result of polling one file-based join source, and how long the read took.
 struct PollResult {
     source: SourceId,
     query: Query,
-    text: Option<HostList>,
+    hosts: Option<HostList>,
     took: Duration,
 }
 
@@ -57,9 +57,9 @@ impl Files {
 
     /// Remembers the hosts that a join source listed at its latest attempt, to detect later
     /// changes.
-    pub(super) fn note(&mut self, source: SourceId, text: HostList) {
+    pub(super) fn note(&mut self, source: SourceId, hosts: HostList) {
         if let Some(contents) = self.contents.get_mut(&source) {
-            *contents = Some(text);
+            *contents = Some(hosts);
         }
     }
 
@@ -73,7 +73,7 @@ impl Files {
         loop {
             let poll = self.polls.next().await?;
             let contents = self.contents.get(&poll.source)?;
-            let has_changed = poll.text.is_some() && poll.text != *contents;
+            let has_changed = poll.hosts.is_some() && poll.hosts != *contents;
             let pause = POLL_INTERVAL.max(poll.took.saturating_mul(READ_TIME_FACTOR));
             self.schedule_poll(poll.source, poll.query, pause);
             if has_changed {
@@ -87,11 +87,11 @@ impl Files {
         self.polls.push(Box::pin(async move {
             sleep(pause).await;
             let began = Instant::now();
-            let text = lookup.text(&query).await;
+            let hosts = lookup.hosts(&query).await;
             PollResult {
                 source,
                 query,
-                text,
+                hosts,
                 took: began.elapsed(),
             }
         }));

@@ -19,10 +19,10 @@ pub(super) fn start(sources: &Sources) {
 
 /// Logs a notice from the join engine. A join source's first failure is a warning, and its failed
 /// retries are debug messages.
-pub(super) fn notice(sources: &Sources, seen: &StatusTracker, notice: Notice) {
+pub(super) fn notice(sources: &Sources, tracker: &StatusTracker, notice: Notice) {
     let name = |source| sources.name(source);
     // The error string is empty if the source listed only this agent; omit the field then.
-    let detail = |source| Some(seen.error(source)).filter(|error| !error.is_empty());
+    let detail = |source| Some(tracker.error(source)).filter(|error| !error.is_empty());
     match notice {
         Notice::Resolved {
             source,

@@ -59,7 +59,7 @@ impl StoredAddresses {
         Some(self.tried_at.filter(|_| self.is_stale)? + WRITE_INTERVAL)
     }
 
-    /// Whether a deferred write is due.
+    /// Whether the stored addresses are outdated and `WRITE_INTERVAL` allows another write.
     pub(super) fn is_overdue(&self) -> bool {
         let has_elapsed = |at: Instant| at.elapsed() >= WRITE_INTERVAL;
         self.is_stale && self.tried_at.is_none_or(has_elapsed)

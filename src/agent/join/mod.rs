@@ -58,7 +58,7 @@ pub(crate) struct Inputs {
     pub(crate) gossip: Gossip,
     pub(crate) raft: Option<Raft>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
-    pub(crate) told: watch::Receiver<ServerReason>,
+    pub(crate) server_status: watch::Receiver<ServerReason>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) dir: DataDir,
     pub(crate) host: Arc<dyn Host>,
@@ -83,7 +83,7 @@ struct Detail {
     /// The summary of a successful lookup for the status report.
     listing: Option<Listing>,
     /// The hosts and ports that the source listed, before names were resolved.
-    text: Option<HostList>,
+    hosts: Option<HostList>,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,
 }
@@ -103,11 +103,11 @@ pub(crate) struct JoinDriver {
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     files: Files,
     settings: watch::Receiver<Arc<Config>>,
-    told: watch::Receiver<ServerReason>,
+    server_status: watch::Receiver<ServerReason>,
     raft_view: watch::Receiver<RaftView>,
-    seen: StatusTracker,
+    tracker: StatusTracker,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
-    /// Sources whose first success was logged.
+    /// The join sources that have succeeded at least once. Only the first success is logged.
     joined: BTreeSet<SourceId>,
     /// When the current period without a known leader began.
     leaderless: Option<Instant>,
@@ -117,13 +117,13 @@ pub(crate) struct JoinDriver {
 }
 
 /// Timeouts and intervals of the join engine for this agent.
-fn policy(config: &Config, is_server: bool, is_blank: bool) -> Policy {
+fn policy(config: &Config, is_server: bool, has_no_cluster: bool) -> Policy {
     let retry_max = config.retry_max.and_then(NonZeroU32::new);
-    if is_server && !is_blank {
+    if is_server && !has_no_cluster {
         return Policy::of_member(config.retry_interval, retry_max);
     }
-    let is_one_of_some = config.bootstrap_expect.is_some_and(|expect| expect > 1);
-    Policy::configured(config.retry_interval, retry_max).founding(is_blank && is_one_of_some)
+    let expects_others = config.bootstrap_expect.is_some_and(|expect| expect > 1);
+    Policy::configured(config.retry_interval, retry_max).founding(has_no_cluster && expects_others)
 }
 
 impl JoinDriver {
@@ -133,15 +133,19 @@ impl JoinDriver {
         evidence: watch::Sender<Evidence>,
         source_statuses: watch::Sender<Vec<SourceStatus>>,
     ) -> Self {
-        let is_blank = inputs.membership.cluster().is_none();
-        let policy = policy(&inputs.settings.borrow(), inputs.raft.is_some(), is_blank);
+        let has_no_cluster = inputs.membership.cluster().is_none();
+        let policy = policy(
+            &inputs.settings.borrow(),
+            inputs.raft.is_some(),
+            has_no_cluster,
+        );
         Self {
             engine: Engine::new(policy, sources.manners()),
             memory: StoredAddresses::default(),
             files: Files::new(&inputs.lookup, sources.of_files()),
             settings: inputs.settings,
             raft_view: inputs.raft_view,
-            told: inputs.told,
+            server_status: inputs.server_status,
             sources,
             lookup: inputs.lookup,
             gossip: inputs.gossip,
@@ -152,7 +156,7 @@ impl JoinDriver {
             evidence,
             end: inputs.end,
             work: FuturesUnordered::new(),
-            seen: StatusTracker::default(),
+            tracker: StatusTracker::default(),
             source_statuses,
             joined: BTreeSet::new(),
             leaderless: Some(Instant::now()),
@@ -182,7 +186,7 @@ impl JoinDriver {
                 // After a configuration reload, query the join sources again, so that the operator
                 // sees the effect at once.
                 Ok(()) = self.settings.changed() => {
-                    self.lookup.forget_refusals();
+                    self.lookup.clear_auth_errors();
                     self.handle(Event::Asked);
                 }
                 changed = members.changed() => {
@@ -194,7 +198,7 @@ impl JoinDriver {
                     self.remember(&list).await;
                 }
                 Ok(()) = self.raft_view.changed() => self.check_leader(),
-                Ok(()) = self.told.changed() => self.check_leader(),
+                Ok(()) = self.server_status.changed() => self.check_leader(),
                 Ok(()) = cluster.changed() => self.check_leader(),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.check_leader();
@@ -209,10 +213,10 @@ impl JoinDriver {
 
     fn note(&mut self, detail: Option<(SourceId, Detail)>) {
         if let Some((source, mut detail)) = detail {
-            if let Some(text) = detail.text.take() {
-                self.files.note(source, text);
+            if let Some(hosts) = detail.hosts.take() {
+                self.files.note(source, hosts);
             }
-            self.seen.note(source, detail);
+            self.tracker.note(source, detail);
         }
     }
 
@@ -223,8 +227,8 @@ impl JoinDriver {
         for action in actions {
             match action {
                 Action::Resolve { source, token } => {
-                    self.seen.begins(source);
-                    let entry = self.without_leavers(self.sources.entry(source).cloned());
+                    self.tracker.note_start(source);
+                    let entry = self.without_left_members(self.sources.entry(source).cloned());
                     let agents = self.gossip.members().len();
                     let lookup = self.lookup.clone();
                     let resolve = work::resolve(entry, lookup, agents, self.own(), token);
@@ -236,18 +240,18 @@ impl JoinDriver {
                     addresses,
                     spare_members,
                 } => {
-                    let spared = if spare_members {
+                    let skipped = if spare_members {
                         self.alive()
                     } else {
                         BTreeSet::new()
                     };
-                    let join = work::join(self.gossip.clone(), source, token, addresses, spared);
+                    let join = work::join(self.gossip.clone(), source, token, addresses, skipped);
                     self.work.push(Box::pin(join));
                 }
                 Action::Sleep { token, window } => {
-                    let pause = work::draw(window);
-                    self.seen.sleeps(token.source(), pause);
-                    let silent = self.seen.silent(token.source());
+                    let pause = work::random_delay(window);
+                    self.tracker.note_backoff(token.source(), pause);
+                    let silent = self.tracker.silent(token.source());
                     let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.host));
                     self.work.push(Box::pin(sleep));
                 }
@@ -255,7 +259,7 @@ impl JoinDriver {
                 Action::GiveUp(outcome) => self.give_up(outcome),
             }
         }
-        let statuses = self.seen.source_statuses(&self.sources, &self.engine);
+        let statuses = self.tracker.source_statuses(&self.sources, &self.engine);
         publish(&self.source_statuses, statuses);
     }
 
@@ -291,9 +295,9 @@ impl JoinDriver {
             Notice::Joined { source, .. } => self.joined.insert(source),
             _ => true,
         };
-        self.seen.notice(notice);
+        self.tracker.notice(notice);
         if is_news {
-            log::notice(&self.sources, &self.seen, notice);
+            log::notice(&self.sources, &self.tracker, notice);
         }
     }
 }

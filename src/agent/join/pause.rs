@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Done;
-use super::work::draw;
+use super::work::random_delay;
 use crate::host::Host;
 use crate::join::{Event, Token, Window};
 
@@ -50,7 +50,7 @@ async fn answered(mut silent: Vec<SocketAddr>, host: &dyn Host) {
         return std::future::pending().await;
     }
     loop {
-        tokio::time::sleep(draw(PROBE_INTERVAL)).await;
+        tokio::time::sleep(random_delay(PROBE_INTERVAL)).await;
         let attempts = silent.iter().take(AT_ONCE);
         let attempts = attempts.map(|addr| timeout(CONNECT_TIMEOUT, host.connect(*addr)));
         let answers = futures_util::future::join_all(attempts).await;

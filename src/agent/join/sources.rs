@@ -52,8 +52,8 @@ impl Sources {
         self
     }
 
-    /// The discovery state before the first lookup. Every configured source counts as incomplete,
-    /// because it may still list a server.
+    /// What the bootstrap protocol knows before the first lookup: every configured join source is
+    /// incomplete, and so may still list a server.
     pub(crate) fn initial_evidence(&self) -> Evidence {
         let configured = self
             .entries
@@ -105,10 +105,11 @@ impl Sources {
         self.entry(id).map(ToString::to_string).unwrap_or_default()
     }
 
-    /// Collects the potential servers that the configured join sources have listed, for deciding
-    /// whether to bootstrap a cluster. Addresses stored by the last run are ignored. A former
-    /// member does not need them, as it has its cluster id on disk. For a server without a cluster,
-    /// they may belong to peers that no longer exist.
+    /// Collects the addresses that the configured join sources have listed. The bootstrap protocol
+    /// treats each of them as a potential server.
+    ///
+    /// Addresses stored by the last run are left out. A server that already has a cluster does not
+    /// bootstrap again. A server that has none could wait for peers that no longer exist.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
         let mut evidence = Evidence {
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),

@@ -67,7 +67,7 @@ impl SourceStatus {
     }
 }
 
-/// What is known about one source.
+/// The results and timestamps of one join source's latest attempts.
 #[derive(Debug, Default)]
 struct History {
     /// The last error in full.
@@ -81,12 +81,12 @@ struct History {
     next_at: Option<Instant>,
 }
 
-/// What is known about all sources.
+/// The history of each join source.
 #[derive(Debug, Default)]
 pub(super) struct StatusTracker(BTreeMap<SourceId, History>);
 
 impl StatusTracker {
-    /// Records the details of a finished task.
+    /// Records the result of a lookup or join.
     pub(super) fn note(&mut self, source: SourceId, detail: super::Detail) {
         let history = self.0.entry(source).or_default();
         if let Some(error) = detail.error {
@@ -111,12 +111,12 @@ impl StatusTracker {
     }
 
     /// Records the start of an attempt.
-    pub(super) fn begins(&mut self, source: SourceId) {
+    pub(super) fn note_start(&mut self, source: SourceId) {
         self.0.entry(source).or_default().busy_at = Some(Instant::now());
     }
 
     /// Records the backoff before the next attempt.
-    pub(super) fn sleeps(&mut self, source: Option<SourceId>, pause: Duration) {
+    pub(super) fn note_backoff(&mut self, source: Option<SourceId>, pause: Duration) {
         if let Some(source) = source {
             self.0.entry(source).or_default().next_at = Some(Instant::now() + pause);
         }

@@ -14,12 +14,12 @@ use crate::types::MemberStatus::{self, Alive, Failed};
 use crate::types::{ClusterId, Reason, Role};
 use crate::why::{Said, Told};
 
-/// A driver without sources. Its engine rests once there are other members and a leader.
+/// A driver without join sources. Its engine goes idle once there are other members and a leader.
 struct World {
     driver: JoinDriver,
-    word: watch::Sender<ServerReason>,
+    reported: watch::Sender<ServerReason>,
     _evidence: watch::Receiver<Evidence>,
-    _sights: watch::Receiver<Vec<SourceStatus>>,
+    _statuses: watch::Receiver<Vec<SourceStatus>>,
     _end: mpsc::Receiver<End>,
 }
 
@@ -28,7 +28,7 @@ impl World {
         let config = Arc::new(test_config(&["--dev"]));
         let (dir, host) = (DataDir::memory(), Arc::new(Real));
         let lookup = Lookup::new(quorate_providers::Io::real(), 8301);
-        let (word, told) = watch::channel(None);
+        let (reported, server_status) = watch::channel(None);
         let (evidence, seen) = watch::channel(Evidence::default());
         let (source_statuses, shown) = watch::channel(Vec::new());
         let (end, ends) = mpsc::channel(1);
@@ -37,7 +37,7 @@ impl World {
             memory: StoredAddresses::default(),
             files: Files::new(&lookup, std::iter::empty()),
             settings: watch::channel(config).1,
-            told,
+            server_status,
             sources: Sources::default(),
             lookup,
             gossip: client(),
@@ -49,7 +49,7 @@ impl World {
             evidence,
             end,
             work: FuturesUnordered::new(),
-            seen: StatusTracker::default(),
+            tracker: StatusTracker::default(),
             source_statuses,
             joined: BTreeSet::new(),
             leaderless: Some(Instant::now()),
@@ -59,14 +59,14 @@ impl World {
         driver.handle(Event::Started);
         Self {
             driver,
-            word,
+            reported,
             _evidence: seen,
-            _sights: shown,
+            _statuses: shown,
             _end: ends,
         }
     }
 
-    /// A client at rest that knows a server and another client.
+    /// An idle client that knows a server and another client.
     fn resting() -> Self {
         let mut world = Self::new();
         world.driver.check_members(&pool(Alive, Alive));
@@ -109,11 +109,11 @@ fn a_server_of_a_cluster_looks_more_often_and_one_that_founds_with_others_awaits
         (&three, false, false, usual.clone()),
         (&one, false, true, usual),
     ];
-    for (config, is_server, is_blank, expected) in rows {
+    for (config, is_server, has_no_cluster, expected) in rows {
         assert_eq!(
-            policy(config, is_server, is_blank),
+            policy(config, is_server, has_no_cluster),
             expected,
-            "{is_server} {is_blank}"
+            "{is_server} {has_no_cluster}"
         );
     }
 }
@@ -148,7 +148,7 @@ async fn who_has_had_no_leader_for_ten_seconds_looks_and_not_before() {
             by: "192.0.2.1:8300".to_owned(),
             said: Said::plain(Reason::NoLeader),
         };
-        world.word.send_replace(Some(Ok(told)));
+        world.reported.send_replace(Some(Ok(told)));
         world.driver.check_leader();
         advance(Duration::from_millis(9_900)).await;
         assert!(!world.begins_a_round(JoinDriver::check_leader));
@@ -158,10 +158,10 @@ async fn who_has_had_no_leader_for_ten_seconds_looks_and_not_before() {
             continue;
         }
         // A leader returns in time, and is lost again.
-        for word in [Reason::Ready, Reason::NoLeader] {
-            let said = Said::plain(word);
+        for reported in [Reason::Ready, Reason::NoLeader] {
+            let said = Said::plain(reported);
             let by = String::new();
-            world.word.send_replace(Some(Ok(Told { by, said })));
+            world.reported.send_replace(Some(Ok(Told { by, said })));
             world.driver.check_leader();
         }
         advance(Duration::from_millis(9_900)).await;
@@ -191,7 +191,9 @@ async fn addresses_of_the_last_life_whose_members_left_are_not_tried() {
     );
     let unknown = "192.0.2.77:8301".parse().unwrap();
     let all = vec![stays.local_addr(), leaves.local_addr(), unknown];
-    let left = world.driver.without_leavers(Some(Entry::Remembered(all)));
+    let left = world
+        .driver
+        .without_left_members(Some(Entry::Remembered(all)));
     assert!(
         matches!(&left, Some(Entry::Remembered(rest)) if *rest == [stays.local_addr(), unknown]),
         "{left:?}"

@@ -57,7 +57,7 @@ pub(super) async fn resolve(
             let detail = Detail {
                 listing: Some(listing(&listed)),
                 error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
-                text: Some(listed.text),
+                hosts: Some(listed.hosts),
                 ..Detail::default()
             };
             (Ok(found), detail)
@@ -120,17 +120,17 @@ fn failure(unresolved: &Unresolved) -> Failure {
     Failure { reason, retry }
 }
 
-/// Joins the addresses. Addresses in `spared` are already members, so they are skipped and count as
+/// Joins the addresses. Addresses in `skipped` are already members, so they are skipped and count as
 /// reached.
 pub(super) async fn join(
     gossip: Gossip,
     source: SourceId,
     token: Token,
     addresses: Vec<Address>,
-    spared: BTreeSet<SocketAddr>,
+    skipped: BTreeSet<SocketAddr>,
 ) -> Done {
     let targets = addresses.iter().filter_map(socket_addr);
-    let (spared, targets): (Vec<_>, Vec<_>) = targets.partition(|addr| spared.contains(addr));
+    let (skipped, targets): (Vec<_>, Vec<_>) = targets.partition(|addr| skipped.contains(addr));
     let report = gossip.join(&targets).await;
     let detail = Detail {
         error: (!report.failed.is_empty()).then(|| failures(&report)),
@@ -138,7 +138,7 @@ pub(super) async fn join(
         silent: Some(silent(&report)),
         ..Detail::default()
     };
-    let event = match refusal(&report).filter(|_| spared.is_empty()) {
+    let event = match refusal(&report).filter(|_| skipped.is_empty()) {
         Some(reason) => {
             let failure = Failure {
                 reason,
@@ -152,7 +152,7 @@ pub(super) async fn join(
                 .contacted
                 .iter()
                 .map(|(addr, _)| addr)
-                .chain(&spared)
+                .chain(&skipped)
                 .map(|addr| Address::from(*addr))
                 .collect(),
             own: report.own.iter().copied().map(Address::from).collect(),
@@ -206,7 +206,7 @@ const fn reason(error: &GossipError) -> Reason {
 }
 
 /// Draws a random duration from a window.
-pub(super) fn draw(window: Window) -> Duration {
+pub(super) fn random_delay(window: Window) -> Duration {
     if window.from < window.to {
         rand::rng().random_range(window.from..=window.to)
     } else {
@@ -228,7 +228,9 @@ mod tests {
     #[test]
     fn a_pause_is_drawn_from_all_of_its_window_and_from_nowhere_else() {
         let [from, to] = [300, 420].map(Duration::from_secs);
-        let drawn: Vec<Duration> = (0..1_000).map(|_| draw(Window { from, to })).collect();
+        let drawn: Vec<Duration> = (0..1_000)
+            .map(|_| random_delay(Window { from, to }))
+            .collect();
         let (least, most) = (drawn.iter().min().unwrap(), drawn.iter().max().unwrap());
         assert!((from..=to).contains(least) && (from..=to).contains(most));
         let tenth = Duration::from_secs(12);
@@ -236,14 +238,14 @@ mod tests {
             *least < from + tenth && *most > to.saturating_sub(tenth),
             "{least:?} {most:?}"
         );
-        assert_eq!(draw(Window { from, to: from }), from);
+        assert_eq!(random_delay(Window { from, to: from }), from);
     }
 
     fn name(name: &str) -> Source {
         Source::Address(name.parse().unwrap())
     }
 
-    /// A resolver with two names, whose records are valid for so many seconds.
+    /// A resolver that gives `long.test` a TTL of 60 s, and any other name 20 s.
     #[derive(Debug)]
     struct Names;
 

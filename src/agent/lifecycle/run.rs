@@ -56,7 +56,7 @@ async fn supervise(
         &mut signals.hangup,
     );
     manager.started();
-    let attending = manager.attend(agent.parts.why.clone());
+    let updating = manager.keep_updated(agent.parts.why.clone());
     let code = tokio::select! {
         end = agent.ended() => {
             if end != End::Restart {
@@ -66,7 +66,7 @@ async fn supervise(
             return finish(agent, end).await;
         }
         () = reloading => 1,
-        () = attending => 1,
+        () = updating => 1,
         _ = signals.terminate.recv() => {
             manager.stopping("terminated");
             stop(agent, "terminated", leaves_on_term, signals).await
@@ -106,7 +106,7 @@ async fn handle_reloads(
             else => return std::future::pending().await,
         }
         manager.reloading();
-        let done = read_again(settings, reload).await;
+        let done = reload_in_background(settings, reload).await;
         manager.reloaded();
         for request in waiting {
             // Ignore a send error: the requester may have stopped waiting for the result.
@@ -116,7 +116,10 @@ async fn handle_reloads(
 }
 
 /// Reloads on a blocking thread, so that slow file I/O does not delay signal handling.
-async fn read_again(settings: &Arc<Settings>, reload: &Arc<Reload>) -> Result<(), String> {
+async fn reload_in_background(
+    settings: &Arc<Settings>,
+    reload: &Arc<Reload>,
+) -> Result<(), String> {
     let (settings, reload) = (Arc::clone(settings), Arc::clone(reload));
     let reading = tokio::task::spawn_blocking(move || settings.reload(&reload));
     match reading.await.map_err(JoinError::try_into_panic) {
@@ -211,7 +214,7 @@ mod tests {
     use crate::agent::common::dev_config;
 
     /// Longer than anything here takes on a busy machine.
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     /// Two gossip keys.
     const OLD: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
@@ -247,14 +250,14 @@ mod tests {
         let hangs = Mutex::new(hangs);
         let reload = Arc::new(Reload {
             load: Box::new(move || {
-                let ended = hangs.lock().unwrap().recv_timeout(PATIENCE);
+                let ended = hangs.lock().unwrap().recv_timeout(TIMEOUT);
                 ended.map_err(|error| error.to_string())?;
                 Ok(settings("b", OLD))
             }),
             set_log_level: Box::new(|_| {}),
         });
         let settings = agent.settings();
-        let reading = read_again(&settings, &reload);
+        let reading = reload_in_background(&settings, &reload);
         let (read, ()) = tokio::join!(reading, async { go_on.send(()).unwrap() });
         assert_eq!(read, Ok(()));
         agent.stop().await;

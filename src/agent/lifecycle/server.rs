@@ -124,8 +124,8 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     Ok(ledger_store)
 }
 
-/// Deletes the raft state left by a failed attempt to bootstrap a cluster: one log entry that was
-/// never committed, and the votes.
+/// Deletes the raft state left by a failed attempt to bootstrap a cluster. No user data is lost:
+/// that state consists only of votes and one uncommitted log entry.
 async fn wipe(storage: Storage) -> Result<(), AgentError> {
     let place = storage.clone();
     let wiped = storage.work(move || match place {

@@ -76,8 +76,8 @@ pub(super) fn server(
     listener: Listener,
     generations: Generations,
 ) {
-    let (Some(raft), Some(founding), Some(local)) =
-        (&parts.raft, &parts.founding, parts.router.local())
+    let (Some(raft), Some(bootstrap), Some(local)) =
+        (&parts.raft, &parts.bootstrap, parts.router.local())
     else {
         return;
     };
@@ -103,12 +103,12 @@ pub(super) fn server(
     tasks.spawn("removed", removal::run(Arc::clone(parts)));
     let host = Arc::clone(&parts.host);
     tasks.spawn("age", rejoin_age::run(parts.dir.clone(), host));
-    tasks.spawn("founding", Arc::clone(founding).run());
+    tasks.spawn("bootstrap", Arc::clone(bootstrap).run());
     let port = Arc::new(ServerPort {
         raft: raft.clone(),
         local: local.clone(),
         router: Arc::clone(&parts.router),
-        founding: Arc::clone(founding),
+        bootstrap: Arc::clone(bootstrap),
         generations,
         peers: Arc::clone(&parts.peers),
         why: parts.why.clone(),
@@ -151,7 +151,7 @@ pub(super) fn why(parts: &Parts, tasks: &Tasks, publisher: Publisher) {
         raft: parts.raft.clone(),
         raft_view: parts.raft_view.clone(),
         membership: Arc::clone(&parts.membership),
-        founding: parts.founding.clone(),
+        bootstrap: parts.bootstrap.clone(),
         peers: Arc::clone(&parts.peers),
         tls: parts.tls.clone(),
         registered: parts.registered.clone(),
@@ -171,7 +171,7 @@ pub(super) fn join(
 ) {
     let inputs = join::Inputs {
         settings: parts.settings.watch(),
-        told: parts.peers.reason(),
+        server_status: parts.peers.reason(),
         lookup: parts.lookup.clone(),
         gossip: parts.gossip.clone(),
         raft: parts.raft.clone(),

@@ -22,7 +22,7 @@ use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
-use crate::agent::server::bootstrap::{Dependencies, Founding};
+use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
 use crate::agent::why::Why;
 use crate::config::{Config, Mode};
 use crate::datadir::{DataDir, Home};
@@ -91,7 +91,7 @@ pub(crate) async fn start(
     });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
-    let founded = server.map(|server| {
+    let server_parts = server.map(|server| {
         let deps = Dependencies {
             raft: server.raft.clone(),
             gossip: gossip.clone(),
@@ -102,10 +102,10 @@ pub(crate) async fn start(
             evidence: seen,
             end: end.clone(),
         };
-        let driver = Founding::new(server.bootstrap_settings, deps, server.ledger_store);
+        let driver = BootstrapDriver::new(server.bootstrap_settings, deps, server.ledger_store);
         (Arc::new(driver), server.listener)
     });
-    let (founding, listener) = founded.unzip();
+    let (bootstrap, listener) = server_parts.unzip();
     let services = services(&config, &base, &gossip).await;
     let parts = Arc::new(Parts {
         dir: base.dir.clone(),
@@ -114,7 +114,7 @@ pub(crate) async fn start(
         gossip,
         router: Arc::new(router),
         raft,
-        founding,
+        bootstrap,
         registered: services.listed(),
         services,
         end,

@@ -35,7 +35,7 @@ type Variables<'a> = dyn Fn(&str) -> Option<String> + 'a;
 pub(crate) struct Manager {
     to: Option<(UnixDatagram, SocketAddr)>,
     /// Interval between watchdog pings; `None` if the watchdog is disabled.
-    feed_every: Option<Duration>,
+    watchdog_interval: Option<Duration>,
     /// Messages that could not be sent yet, oldest first.
     queue: Mutex<VecDeque<String>>,
     /// Notified when a message is left in the queue.
@@ -68,7 +68,7 @@ impl Manager {
         Self {
             to,
             // Half of the watchdog's timeout, as `sd_watchdog_enabled(3)` recommends.
-            feed_every: limit.map(|limit| Duration::from_micros(limit.div_ceil(2))),
+            watchdog_interval: limit.map(|limit| Duration::from_micros(limit.div_ceil(2))),
             queue: Mutex::default(),
             queued: Notify::new(),
         }
@@ -76,18 +76,18 @@ impl Manager {
 
     /// Notifies the service manager that the agent's API is listening.
     pub(crate) fn started(&self) {
-        self.tell("READY=1".to_owned());
+        self.notify("READY=1".to_owned());
     }
 
     /// Keeps the unit's status in sync with the agent's readiness, and pings the watchdog. Never
     /// returns.
-    pub(crate) async fn attend(&self, why: Why) {
+    pub(crate) async fn keep_updated(&self, why: Why) {
         if self.to.is_none() {
             return std::future::pending().await;
         }
         tokio::join!(
             self.report_status(why.clone()),
-            self.feed(&why),
+            self.ping_watchdog(&why),
             self.resend()
         );
     }
@@ -96,20 +96,20 @@ impl Manager {
     async fn report_status(&self, mut why: Why) {
         why.mark();
         loop {
-            self.tell(format!("STATUS={}", one_line(&why.report().line())));
+            self.notify(format!("STATUS={}", one_line(&why.report().line())));
             why.changed().await;
         }
     }
 
     #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
-    async fn feed(&self, why: &Why) {
-        let Some(every) = self.feed_every else {
+    async fn ping_watchdog(&self, why: &Why) {
+        let Some(every) = self.watchdog_interval else {
             return;
         };
-        let mut feed = interval(every);
-        feed.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = interval(every);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            feed.tick().await;
+            tick.tick().await;
             if why.is_live() {
                 // Do not queue a failed watchdog ping for retry: the next ping follows soon.
                 let _taken = self.send("WATCHDOG=1");
@@ -133,22 +133,22 @@ impl Manager {
     pub(crate) fn reloading(&self) {
         let now = clock_gettime(ClockId::Monotonic);
         let micros = i128::from(now.tv_sec) * 1_000_000 + i128::from(now.tv_nsec) / 1_000;
-        self.tell(format!("RELOADING=1\nMONOTONIC_USEC={micros}"));
+        self.notify(format!("RELOADING=1\nMONOTONIC_USEC={micros}"));
     }
 
     /// Tells the service manager that the reload is over, with or without changes.
     pub(crate) fn reloaded(&self) {
-        self.tell("READY=1".to_owned());
+        self.notify("READY=1".to_owned());
     }
 
     /// Tells the service manager that the agent is about to exit.
     pub(crate) fn stopping(&self, why: &str) {
-        self.tell(format!("STOPPING=1\nSTATUS={}", one_line(why)));
+        self.notify(format!("STOPPING=1\nSTATUS={}", one_line(why)));
     }
 
     /// Queues a message and flushes the queue. If the manager's socket is full, the message is
     /// retried later.
-    fn tell(&self, message: String) {
+    fn notify(&self, message: String) {
         if self.to.is_none() {
             return;
         }
@@ -221,8 +221,8 @@ mod tests {
     /// A manager at a path in `dir`, and the socket that receives its messages.
     fn manager(dir: &std::path::Path, more: &[(&str, &str)]) -> (Manager, UnixDatagram) {
         let path = dir.join("notify");
-        let heard = UnixDatagram::bind(&path).unwrap();
-        heard.set_nonblocking(true).unwrap();
+        let received = UnixDatagram::bind(&path).unwrap();
+        received.set_nonblocking(true).unwrap();
         let variable = |name: &str| match name {
             "NOTIFY_SOCKET" => Some(path.to_str().unwrap().to_owned()),
             name => {
@@ -230,10 +230,10 @@ mod tests {
                 found.map(|(_, value)| (*value).to_owned())
             }
         };
-        (Manager::named(&variable, 7), heard)
+        (Manager::named(&variable, 7), received)
     }
 
-    fn heard(at: &UnixDatagram) -> Vec<String> {
+    fn received(at: &UnixDatagram) -> Vec<String> {
         let mut all = Vec::new();
         let mut buffer = [0; 4096];
         while let Ok(len) = at.recv(&mut buffer) {
@@ -243,7 +243,7 @@ mod tests {
     }
 
     fn why() -> (Why, Publisher) {
-        let (_sights, seen) = tokio::sync::watch::channel(Vec::new());
+        let (_statuses, seen) = tokio::sync::watch::channel(Vec::new());
         Why::new(seen, 0)
     }
 
@@ -253,22 +253,22 @@ mod tests {
         let (manager, at) = manager(dir.path(), &[]);
         let (why, publisher) = why();
         manager.started();
-        assert_eq!(heard(&at), ["READY=1"]);
+        assert_eq!(received(&at), ["READY=1"]);
         let telling = async {
             for reason in [Reason::NoLeader, Reason::Ready, Reason::QuorumLost] {
-                publisher.tell(Said::plain(reason), false, 0);
+                publisher.publish(Said::plain(reason), false, 0);
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
         tokio::select! {
             biased;
             () = telling => {}
-            () = manager.attend(why) => {}
+            () = manager.keep_updated(why) => {}
         }
         manager.stopping("leaving:\nthe agent is on its way out");
         let status = |reason: Reason| format!("STATUS={reason}: {}", reason.prose());
         assert_eq!(
-            heard(&at),
+            received(&at),
             [
                 status(Reason::NoLeader),
                 status(Reason::Ready),
@@ -284,15 +284,15 @@ mod tests {
         let (manager, at) = manager(dir.path(), &[]);
         let micros = || {
             manager.reloading();
-            let told = heard(&at).remove(0);
-            let time = told.strip_prefix("RELOADING=1\nMONOTONIC_USEC=");
+            let sent = received(&at).remove(0);
+            let time = sent.strip_prefix("RELOADING=1\nMONOTONIC_USEC=");
             time.unwrap().parse::<u64>().unwrap()
         };
         let before = micros();
         std::thread::yield_now();
         assert!(micros() >= before && before > 0);
         manager.reloaded();
-        assert_eq!(heard(&at), ["READY=1"]);
+        assert_eq!(received(&at), ["READY=1"]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -305,19 +305,19 @@ mod tests {
         manager.started();
         manager.reloading();
         manager.reloaded();
-        let attending = async {
-            publisher.tell(Said::plain(Reason::NoLeader), false, 0);
+        let updating = async {
+            publisher.publish(Said::plain(Reason::NoLeader), false, 0);
             tokio::time::sleep(RESEND_DELAY * 3).await;
-            let noise = heard(&at);
+            let noise = received(&at);
             assert!(noise.iter().all(|message| message == "STATUS=noise"));
             tokio::time::sleep(RESEND_DELAY * 2).await;
-            heard(&at)
+            received(&at)
         };
-        let told = tokio::select! {
-            told = attending => told,
-            () = manager.attend(why) => unreachable!(),
+        let sent = tokio::select! {
+            sent = updating => sent,
+            () = manager.keep_updated(why) => unreachable!(),
         };
-        let kinds: Vec<&str> = told
+        let kinds: Vec<&str> = sent
             .iter()
             .map(|message| message.split('=').next().unwrap())
             .collect();
@@ -329,22 +329,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[("WATCHDOG_USEC", "2000000")]);
         let (why, publisher) = why();
-        let fed = |at: &UnixDatagram| heard(at).iter().filter(|w| *w == "WATCHDOG=1").count();
+        let fed = |at: &UnixDatagram| received(at).iter().filter(|w| *w == "WATCHDOG=1").count();
         let turning = async {
             let mut while_turning = 0;
             for _ in 0..20 {
-                publisher.tell(Said::plain(Reason::NoLeader), false, 0);
+                publisher.publish(Said::plain(Reason::NoLeader), false, 0);
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 while_turning += fed(&at);
             }
-            // The bootstrap loop hangs.
+            // The readiness loop hangs.
             tokio::time::sleep(Duration::from_secs(6)).await;
             fed(&at);
             tokio::time::sleep(Duration::from_secs(20)).await;
             (while_turning, fed(&at))
         };
         tokio::select! {
-            () = manager.attend(why) => {}
+            () = manager.keep_updated(why) => {}
             (while_turning, after) = turning => {
                 assert!((19..=21).contains(&while_turning), "{while_turning}");
                 assert_eq!(after, 0);
@@ -372,7 +372,7 @@ mod tests {
         });
         let queue = is_done.recv_timeout(Duration::from_secs(20)).unwrap();
         assert_eq!(queue, QUEUE_MAX);
-        assert!(heard(&at).len() < 10_000);
+        assert!(received(&at).len() < 10_000);
     }
 
     #[test]
@@ -383,7 +383,7 @@ mod tests {
             let (manager, _at) = manager(dir.path(), &more);
             std::fs::remove_file(dir.path().join("notify")).unwrap();
             let every = is_ours.then_some(Duration::from_secs(1));
-            assert_eq!(manager.feed_every, every, "{pid}");
+            assert_eq!(manager.watchdog_interval, every, "{pid}");
         }
     }
 }

@@ -17,8 +17,8 @@ use crate::gossip::Gossip;
 /// clusters are known.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Makes this client adopt the cluster id that all live servers announce. It holds off while the
-/// choice is ambiguous, because a join source has led to members of a different cluster.
+/// Makes this client adopt the cluster id that all live servers announce. If its join sources have
+/// led to two different clusters, it waits until only one remains.
 pub(crate) async fn run(
     gossip: Gossip,
     membership: Arc<Membership>,

@@ -21,26 +21,27 @@ use crate::why::Said;
 /// default interval between the attempts of a failing join source.
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
-/// How long an agent whose join was refused only once is assumed to be still running, and so is
-/// reported as a problem. Such a report must clear within 10 s after its cause is gone.
+/// After refusing an agent's join once, keep reporting the conflict for this long. The agent may
+/// have been stopped since, and a report must clear within 10 s after its cause is gone.
 const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
-/// Maximum time that a repeatedly refused agent is assumed to be still running. A running agent
-/// would retry within the maximum retry interval, 30 s by default.
+/// Upper limit on how long a conflict is reported after the last of several refused joins. If the
+/// refused agent were still running, it would have retried by then (by default within 30 s).
 const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Agents connect to servers every few
 /// seconds, so a persistent error recurs within this time.
 const TLS_FRESH: Duration = Duration::from_secs(20);
 
-/// Maximum time that an agent without a cluster spends trying its own join sources before it lets a
-/// cluster that contacts it add it. It waits because those sources may lead to a different cluster.
+/// Timeout for the first round of joins. Until that round ends, an agent without a cluster does not
+/// let any cluster add it, because its own join sources may lead to a different one.
 ///
 /// The value covers SYN retransmissions after 1 s and 3 s. A slower source must not keep a new
 /// server from joining.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Why the other agents refuse this agent: the last refusal of its node id or name.
+/// If this agent is alone because others recently refused its node id or name, describes the latest
+/// refusal.
 pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     let own = gossip.own().node_id;
     if !is_alone(&gossip.members(), own) {
@@ -49,19 +50,18 @@ pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     latest(gossip, FRESH, |seen| seen.conflict.refused_by.is_some())
 }
 
-/// Agents that were recently refused because of their node id, name or datacenter, and so may be
-/// missing from the member list. Each is listed once, most recent first, with advice for the
-/// operator.
-pub(crate) fn strangers(gossip: &Gossip) -> Vec<Said> {
+/// Describes the agents whose join was recently refused because of their node id, name or
+/// datacenter. Each is listed once, most recent first, with advice for the operator.
+pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Said> {
     let conflicts = gossip.conflicts();
     let seen = Arc::clone(&conflicts.borrow());
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     let fresh = seen
         .iter()
         .filter(|seen| {
             is_identity_conflict(&seen.conflict) && is_still_retrying(seen, Instant::now())
         })
-        .filter(|seen| told.insert(seen.conflict.theirs.addr));
+        .filter(|seen| reported.insert(seen.conflict.theirs.addr));
     fresh.map(|seen| describe(&seen.conflict)).collect()
 }
 
@@ -101,7 +101,8 @@ fn describe(conflict: &Conflict) -> Said {
     }
 }
 
-/// The recent conflict, if any, that explains why the member list contains no member of `cluster`.
+/// If the member list has no member of `cluster`, returns a recent conflict that may be the cause,
+/// such as a duplicate node name.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     let members = gossip.members();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
@@ -204,13 +205,14 @@ mod tests {
 
     #[test]
     fn the_word_about_one_that_was_refused_says_what_to_do_with_that_one() {
-        let told = describe(&conflict(None));
+        let reported = describe(&conflict(None));
         let end = "; stop the agent at 192.0.2.9:8301 or give it another node id";
-        assert!(told.line.ends_with(end), "{}", told.line);
-        assert_eq!(told.missing, ["s9 (192.0.2.9:8301)"]);
-        let told = describe(&conflict(Some(RefusedBy::Third)));
+        assert!(reported.line.ends_with(end), "{}", reported.line);
+        assert_eq!(reported.missing, ["s9 (192.0.2.9:8301)"]);
+        let reported = describe(&conflict(Some(RefusedBy::Third)));
         assert!(
-            told.line
+            reported
+                .line
                 .ends_with("; stop one of the two or give it another node id")
         );
     }

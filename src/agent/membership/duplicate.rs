@@ -31,16 +31,18 @@ pub(crate) async fn run(
     let mut conflicts = gossip.conflicts();
     let mut members = gossip.watch();
     let own = gossip.own().node_id;
-    let mut asked_all = None;
+    let mut first_round_ended = None;
     loop {
-        // Copy the list, because borrowing it blocks gossip, and the code below calls gossip.
+        // Clone the list to release the borrow. Holding it blocks gossip, so calling gossip below
+        // could deadlock.
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let is_alone = is_alone(&members.borrow_and_update(), own);
         if evidence.borrow_and_update().is_first_round_over {
-            asked_all.get_or_insert_with(Instant::now);
+            first_round_ended.get_or_insert_with(Instant::now);
         }
         let is_certain = |seen: &&SeenConflict| {
-            is_copy(&seen.conflict) && (is_alone || asked_all.is_none_or(|at| seen.first_seen < at))
+            is_copy(&seen.conflict)
+                && (is_alone || first_round_ended.is_none_or(|at| seen.first_seen < at))
         };
         if let Some(SeenConflict { conflict, .. }) = seen.iter().find(is_certain) {
             let advice = advice(is_id_configured);
@@ -51,7 +53,7 @@ pub(crate) async fn run(
         tokio::select! {
             Ok(()) = conflicts.changed() => {}
             Ok(()) = members.changed() => {}
-            Ok(()) = evidence.changed(), if asked_all.is_none() => {}
+            Ok(()) = evidence.changed(), if first_round_ended.is_none() => {}
             else => return,
         }
     }

@@ -10,7 +10,7 @@ use crate::types::{Address, Member};
 /// reached. It is used to decide whether a cluster may be bootstrapped.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
-    /// Addresses that a source lists now.
+    /// The addresses that the join sources currently list.
     pub(crate) listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,

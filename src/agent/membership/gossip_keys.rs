@@ -21,7 +21,7 @@ pub(crate) fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
 
 /// Whether the new configuration turns gossip encryption on or off. A reload does not apply this
 /// change, because the agent could no longer talk to the other members.
-pub(crate) const fn are_switched(before: &Config, next: &Config) -> bool {
+pub(crate) const fn toggles_encryption(before: &Config, next: &Config) -> bool {
     before.encrypt.is_some() != next.encrypt.is_some()
 }
 

@@ -21,7 +21,7 @@ use crate::types::{ClusterId, Member};
 /// line per such cluster, and runs until gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
     let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
-    let mut told = None;
+    let mut warned_about = None;
     loop {
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let list = Arc::clone(&members.borrow_and_update());
@@ -30,9 +30,9 @@ pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDi
             let mut fresh = fresh.map(|seen| &seen.conflict);
             fresh.find_map(|conflict| Some((own, other(own, &list, conflict)?, conflict)))
         });
-        if let Some((own, other, conflict)) = found.filter(|found| told != Some(found.1)) {
-            told = Some(other);
-            let detail = prose(&dir, own, other, conflict);
+        if let Some((own, other, conflict)) = found.filter(|found| warned_about != Some(found.1)) {
+            warned_about = Some(other);
+            let detail = explain(&dir, own, other, conflict);
             warn!(target: "agent", reason = conflict.kind.code(), detail = %detail,
                 "client does not join this cluster");
         }
@@ -46,15 +46,15 @@ pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDi
 
 /// The other cluster that this agent met, if no server of its own cluster is alive.
 fn other(own: ClusterId, members: &[Member], conflict: &Conflict) -> Option<ClusterId> {
-    let is_led = alive_servers(members).next().is_some();
-    let is_it = conflict.own && conflict.kind == ConflictKind::Cluster && !is_led;
+    let has_live_server = alive_servers(members).next().is_some();
+    let is_it = conflict.own && conflict.kind == ConflictKind::Cluster && !has_live_server;
     conflict
         .theirs
         .cluster
         .filter(|other| is_it && *other != own)
 }
 
-fn prose(dir: &DataDir, own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
+fn explain(dir: &DataDir, own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
     let dir = dir.path().map(PathBuf::from).unwrap_or_default();
     let file = dir.join(format!("{RECORD}.record"));
     format!(

@@ -40,8 +40,9 @@ pub(crate) struct Peers {
     own: NodeId,
     started: Instant,
     batches: mpsc::Sender<Batch>,
-    /// The last server that [`Self::answers`] found unresponsive, and when. The lock is held while
-    /// probing, so that thousands of blocked reads share the same two probes.
+    /// The last server that [`Self::answers`] found unresponsive, and when. Thousands of blocked
+    /// reads may check the same server at once. The lock is held while probing, so that the first
+    /// caller probes and the others reuse its result.
     last_silent: tokio::sync::Mutex<Option<(RaftId, Duration)>>,
     reason: watch::Sender<ServerReason>,
     removal: watch::Sender<Option<RemovalEntry>>,

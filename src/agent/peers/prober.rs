@@ -35,11 +35,11 @@ const CLIENT_TRIES: usize = 3;
 /// Interval at which a client probes all servers to choose its preferred one again. Up to 50%
 /// jitter is added, as in Consul.
 const RANK_EVERY: Duration = Duration::from_mins(2);
-/// After servers were added or removed, a client ranks the servers again at a random moment within
-/// this time. That way a new server soon gets its share of clients, but not all at once.
+/// When servers are added or removed, a client chooses its preferred server again after a random
+/// delay of at most this long. A new server thus gets its share of clients soon, but gradually.
 const RANK_WITHIN: Duration = Duration::from_secs(5);
 
-/// The probing task before it runs.
+/// Sends probes to other servers and records the results in the peer table.
 #[derive(Debug)]
 pub(crate) struct Prober {
     peers: Arc<Peers>,

@@ -32,10 +32,10 @@ pub(crate) enum Stale {
     Unknown,
     /// Gossip knows a process with the sender's node id that started later than the sender.
     #[error("node-id-conflict: a newer process is using this node id")]
-    Past,
+    Superseded,
     /// A process with the sender's node id that started earlier is still a live member.
     #[error("node-id-conflict: an older process with this node id is still alive")]
-    Claimed,
+    InUse,
 }
 
 impl Generations {
@@ -75,7 +75,7 @@ impl Generations {
 
     fn check(&self, is_it: impl Fn(&Member) -> bool, generation: u64) -> Result<(), Stale> {
         let members = self.members.get().ok_or(Stale::Unknown)?;
-        judge(
+        check_generation(
             members.borrow().iter().find(|member| is_it(member)),
             generation,
         )
@@ -84,14 +84,14 @@ impl Generations {
 
 /// Checks a sender's generation against the member list. A newer generation is accepted if the
 /// listed process is down, because gossip may not have learned of the restart yet.
-fn judge(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
+fn check_generation(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
     let known = known.ok_or(Stale::Unknown)?;
     let is_down = matches!(known.status, MemberStatus::Failed | MemberStatus::Left);
     match generation.cmp(&known.says.generation) {
         std::cmp::Ordering::Equal => Ok(()),
         std::cmp::Ordering::Greater if is_down => Ok(()),
-        std::cmp::Ordering::Greater => Err(Stale::Claimed),
-        std::cmp::Ordering::Less => Err(Stale::Past),
+        std::cmp::Ordering::Greater => Err(Stale::InUse),
+        std::cmp::Ordering::Less => Err(Stale::Superseded),
     }
 }
 
@@ -112,23 +112,23 @@ mod tests {
         use MemberStatus::{Alive, Failed, Leaving, Left};
         let rows = [
             (Alive, 10, Ok(())),
-            (Alive, 9, Err(Stale::Past)),
-            (Alive, 11, Err(Stale::Claimed)),
-            (Leaving, 11, Err(Stale::Claimed)),
+            (Alive, 9, Err(Stale::Superseded)),
+            (Alive, 11, Err(Stale::InUse)),
+            (Leaving, 11, Err(Stale::InUse)),
             (Failed, 10, Ok(())),
-            (Failed, 9, Err(Stale::Past)),
+            (Failed, 9, Err(Stale::Superseded)),
             (Failed, 11, Ok(())),
             (Left, 11, Ok(())),
         ];
         for (status, generation, expected) in rows {
             let known = member(10, status);
             assert_eq!(
-                judge(Some(&known), generation),
+                check_generation(Some(&known), generation),
                 expected,
                 "{status:?} {generation}"
             );
         }
-        assert_eq!(judge(None, 10), Err(Stale::Unknown));
+        assert_eq!(check_generation(None, 10), Err(Stale::Unknown));
     }
 
     #[test]

@@ -87,8 +87,8 @@ pub(crate) struct RaftMessage {
     pub(crate) message: Bytes,
 }
 
-/// The response to a raft message, with the responder's generation, which identifies one run of
-/// that node.
+/// The response to a raft message. It includes the responder's generation, a number that grows with
+/// each start of an agent.
 ///
 /// If a data directory was copied, two processes have the same raft id. The requester must know
 /// which one responded.

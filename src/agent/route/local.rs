@@ -63,7 +63,7 @@ impl Local {
         Arc::clone(&self.timers)
     }
 
-    /// Where the leader publishes server health.
+    /// The channel on which autopilot publishes its health report while this server leads.
     pub(crate) fn report(&self) -> Arc<watch::Sender<AutopilotReport>> {
         Arc::clone(&self.report)
     }
@@ -148,8 +148,8 @@ impl Local {
     }
 
     /// Returns the rejection for a command that must not enter the log, or `None` if it may be
-    /// written. A command is rejected if a server is too old to read it, or if it would lock a key
-    /// during the key's lock delay.
+    /// written. A command is rejected if a server is too old to read it. It is also rejected if it
+    /// acquires a key whose lock delay (the wait after the last holder's session ended) is running.
     fn refusal(&self, command: &Command) -> Option<Response> {
         if !upgrade::is_new(command) {
             return None;

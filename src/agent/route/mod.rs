@@ -34,9 +34,9 @@ use local::Local;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Maximum backoff between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// How long a client waits for the response to a read before probing whether the server is still
-/// responsive. The interval doubles after each probe. Few reads take this long, and this delay plus
-/// the probe is less than half of `rpc_hold_timeout`.
+/// If a read gets no response within this time, the client probes whether the server hangs. The
+/// interval doubles after each probe. One second is longer than most reads take, and leaves more
+/// than half of `rpc_hold_timeout` to retry on another server.
 const CHECK_FIRST: Duration = Duration::from_secs(1);
 /// Maximum interval between probes during a blocking read, which may last minutes.
 const CHECK_MAX: Duration = Duration::from_secs(30);
@@ -58,7 +58,7 @@ pub(crate) struct Router {
 )]
 enum Attempt {
     Answer(Response),
-    Again(NodeError),
+    Retry(NodeError),
     Fatal(NodeError),
 }
 
@@ -105,7 +105,7 @@ impl Router {
             let last = match self.attempt(&request, deadline).await {
                 Attempt::Answer(response) => return Ok(response),
                 Attempt::Fatal(error) => return Err(error),
-                Attempt::Again(error) => error,
+                Attempt::Retry(error) => error,
             };
             if Instant::now() + pause >= deadline || self.is_stopping() {
                 return Err(last);
@@ -155,11 +155,11 @@ impl Router {
         };
         match local.answer(request).await {
             Response::NotLeader => {}
-            response => return verdict(response),
+            response => return classify(response),
         }
         match local.leader() {
             Some(leader) => Box::pin(self.ask_leader(local, leader, request, deadline)).await,
-            None => Attempt::Again(NodeError::NoLeader),
+            None => Attempt::Retry(NodeError::NoLeader),
         }
     }
 
@@ -174,7 +174,7 @@ impl Router {
         tokio::select! {
             tried = self.send(leader, request, true, deadline) => tried,
             () = local.leader_changed(Some(leader)), if !request.is_change() => {
-                Attempt::Again(NodeError::NoLeader)
+                Attempt::Retry(NodeError::NoLeader)
             }
         }
     }
@@ -187,8 +187,8 @@ impl Router {
         let is_read = !request.is_change();
         let tried = tokio::select! {
             tried = self.send(server.addr, request, false, deadline) => tried,
-            () = self.gone(server.addr), if is_read => Attempt::Again(NodeError::NoLeader),
-            () = self.silent(server), if is_read => Attempt::Again(NodeError::NoLeader),
+            () = self.gone(server.addr), if is_read => Attempt::Retry(NodeError::NoLeader),
+            () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
         if !matches!(tried, Attempt::Answer(_)) {
             self.peers.table(|table, _| table.demote(server.to));
@@ -259,9 +259,9 @@ impl Router {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
         };
-        // The receiver retries for as long as this agent does. Wait slightly longer, so that its
-        // error arrives before the local timeout. A request that may be forwarded gets more slack,
-        // so that the last server's error, which is the most precise, can still arrive.
+        // Wait slightly past the deadline. The receiver retries until then too, and its error says
+        // more than a local timeout would. Allow extra time if the receiver may forward the
+        // request, because the error then travels back over two hops.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
         let timeout = deadline.saturating_duration_since(Instant::now()) + slack;
         let answer = match self.pool.call(to, payload, timeout).await {
@@ -269,7 +269,7 @@ impl Router {
             Err(error) => return after_failure(request, to, &error),
         };
         match protocol::decode(&answer) {
-            Ok(response) => verdict(response),
+            Ok(response) => classify(response),
             Err(error) => Attempt::Fatal(NodeError::Failed(format!(
                 "invalid response from {to}: {error}"
             ))),
@@ -278,10 +278,10 @@ impl Router {
 }
 
 /// Classifies a response. "No leader" is retryable, because the request was not executed.
-fn verdict(response: Response) -> Attempt {
+fn classify(response: Response) -> Attempt {
     match response {
         Response::NotLeader | Response::Failed(NodeError::NoLeader) => {
-            Attempt::Again(NodeError::NoLeader)
+            Attempt::Retry(NodeError::NoLeader)
         }
         Response::Failed(error) => Attempt::Fatal(error),
         response => Attempt::Answer(response),
@@ -292,7 +292,7 @@ fn verdict(response: Response) -> Attempt {
 fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt {
     let text = NodeError::Failed(format!("rpc error making call to {to}: {error}"));
     match (error.outcome(), request) {
-        (Outcome::NotSent, _) => Attempt::Again(NodeError::NoLeader),
+        (Outcome::NotSent, _) => Attempt::Retry(NodeError::NoLeader),
         (Outcome::Unknown, Request::Write(_)) => Attempt::Fatal(NodeError::Failed(format!(
             "the write may or may not have been done: {to} stopped responding during the request \
              ({error}); read the key before writing again"
@@ -303,6 +303,6 @@ fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt
                  request ({error}); check the raft configuration before retrying"
             )))
         }
-        _ => Attempt::Again(text),
+        _ => Attempt::Retry(text),
     }
 }

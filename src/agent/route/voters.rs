@@ -34,7 +34,7 @@ pub(crate) async fn remove(
     if !status.is_leader() {
         return Response::NotLeader;
     }
-    let (id, called) = match find(&status, name) {
+    let (id, node_name) = match find(&status, name) {
         Ok(Some(peer)) => (peer.id, &peer.peer.name),
         Ok(None) => return Response::Failed(not_found(name)),
         Err(error) => return Response::Failed(error),
@@ -42,7 +42,7 @@ pub(crate) async fn remove(
     if let Err(error) = confirm_quorum_without(raft, id).await {
         return Response::Failed(error);
     }
-    info!(target: "agent.server", id = %id, name = %called, reason = "operator",
+    info!(target: "agent.server", id = %id, name = %node_name, reason = "operator",
         "removing server from the raft configuration");
     match raft.write(Command::RemoveServer(removal(id))).await {
         Ok(_noted) => {}
@@ -54,7 +54,7 @@ pub(crate) async fn remove(
         // record, and may have removed the server first.
         Err(error) if raft.status().peer(id).is_some() => {
             Response::Failed(NodeError::Failed(format!(
-                "{error}; the removal of {called} ({id}) is recorded, and the leader will \
+                "{error}; the removal of {node_name} ({id}) is recorded, and the leader will \
                  complete it as soon as possible"
             )))
         }
@@ -121,15 +121,15 @@ fn not_found(name: &PeerName) -> NodeError {
 /// The server with this address, node id or raft id. After a disk was wiped, two raft nodes may
 /// have the same node id for a while; then only the raft id is unique.
 fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus>, NodeError> {
-    let is_meant = |entry: &&PeerStatus| match name {
+    let is_match = |entry: &&PeerStatus| match name {
         PeerName::Id(id) => {
             entry.id.to_string().eq_ignore_ascii_case(id)
                 || entry.peer.node_id.to_string().eq_ignore_ascii_case(id)
         }
         PeerName::Address(address) => entry.peer.rpc_addr.to_string() == *address,
     };
-    let meant: Vec<&PeerStatus> = status.peers.iter().filter(is_meant).collect();
-    match meant.as_slice() {
+    let matches: Vec<&PeerStatus> = status.peers.iter().filter(is_match).collect();
+    match matches.as_slice() {
         [] => Ok(None),
         [one] => Ok(Some(*one)),
         several => {
@@ -151,8 +151,8 @@ async fn confirm_quorum_without(raft: &Raft, removed: RaftId) -> Result<(), Node
     check(&raft.status(), removed, asked.elapsed())
 }
 
-/// Checks that the voters that responded in the last `within` form a quorum without the server
-/// being removed. A learner can always be removed.
+/// Checks that a quorum remains without the server `removed`. Only voters that responded no longer
+/// than `within` ago count. A learner can always be removed.
 fn check(status: &Status, removed: RaftId, within: Duration) -> Result<(), NodeError> {
     let voters: BTreeSet<RaftId> = status.voters().map(|voter| voter.id).collect();
     let answers = |voter: &&PeerStatus| {

@@ -50,9 +50,9 @@ impl Parts {
         if let Some(raft) = &self.raft {
             self.hand_over(raft, &mut failed).await;
         }
-        self.why.tell("notifying the other members".to_owned());
+        self.why.note_step("notifying the other members".to_owned());
         self.gossip.leave().await;
-        self.why.tell("left the gossip pool".to_owned());
+        self.why.note_step("left the gossip pool".to_owned());
         let is_out = self.wait_until_removed(failed).await;
         if is_out {
             self.remember_leave().await;
@@ -107,20 +107,21 @@ impl Parts {
         match failed {
             Some((at, _)) if at.elapsed() < TRY_AGAIN_AFTER => return,
             Some(_) => {}
-            None => self.why.tell("handing leadership over".to_owned()),
+            None => self.why.note_step("handing leadership over".to_owned()),
         }
         match raft.step_down(self.successor(&raft.status())).await {
             Ok(is_settled) => {
                 *failed = None;
                 handed_over(is_settled);
-                self.why.tell("leadership handed over".to_owned());
+                self.why.note_step("leadership handed over".to_owned());
             }
             Err(error) => {
                 let why = chain(&error);
                 let is_known = failed.as_ref().is_some_and(|(_, known)| *known == why);
                 if !is_known {
                     warn!(target: "agent.server", error = %why, "cannot hand leadership over");
-                    self.why.tell(format!("cannot hand leadership over: {why}"));
+                    self.why
+                        .note_step(format!("cannot hand leadership over: {why}"));
                 }
                 *failed = Some((Instant::now(), why));
             }
@@ -161,7 +162,8 @@ impl Parts {
         if is_alone() || raft.status().peer(own).is_none() {
             return true;
         }
-        self.why.tell("waiting to be removed as voter".to_owned());
+        self.why
+            .note_step("waiting to be removed as voter".to_owned());
         let gone = async {
             while !is_alone() && self.is_in_configuration(own).await {
                 // Another server that leaves may have handed leadership to this one.
@@ -171,10 +173,10 @@ impl Parts {
         };
         let is_out = tokio::time::timeout(REMOVAL_TIMEOUT, gone).await.is_ok();
         if is_out {
-            self.why.tell("removed as voter".to_owned());
+            self.why.note_step("removed as voter".to_owned());
         } else {
             warn!(target: "agent.server", "failed to leave raft configuration gracefully, timeout");
-            self.why.tell(format!(
+            self.why.note_step(format!(
                 "not removed as voter within {} s; see `quorate operator raft remove-peer`",
                 REMOVAL_TIMEOUT.as_secs()
             ));

@@ -20,7 +20,7 @@ use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::peers::Peers;
 use crate::agent::route::Router;
-use crate::agent::server::bootstrap::Founding;
+use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::config::Config;
 use crate::datadir::DataDir;
@@ -34,7 +34,7 @@ use crate::tls::Tls;
 use crate::types::{Address, Reason};
 use reload::Settings;
 
-/// The modules of one agent.
+/// The components of a running agent, shared by its tasks.
 #[derive(Debug)]
 pub(crate) struct Parts {
     pub(crate) config: Config,
@@ -44,7 +44,7 @@ pub(crate) struct Parts {
     pub(crate) router: Arc<Router>,
     pub(crate) raft: Option<Raft>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
-    pub(crate) founding: Option<Arc<Founding>>,
+    pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
     pub(crate) lookup: Lookup,
     /// The services registered with this agent.
     pub(crate) services: Services,
@@ -68,7 +68,7 @@ impl Parts {
     /// The bootstrap state that `quorate info` shows, as a code such as `formed`. It is derived
     /// from the agent's readiness status, so that the two cannot disagree. A client reports
     /// `client`, unless a conflict (such as finding two clusters) keeps it from joining.
-    pub(crate) fn founding_state(&self) -> String {
+    pub(crate) fn bootstrap_state(&self) -> String {
         let conflict =
             conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
         let code = match self.why.said().reason {
@@ -122,8 +122,8 @@ impl Parts {
     }
 }
 
-/// Logs a completed leadership transfer. Also warns if `is_settled` is false, meaning that the
-/// outcome of this server's last writes is unknown (see [`Raft::step_down`]).
+/// Logs a completed leadership transfer. `is_settled` says whether this server learned the outcome
+/// of its last writes (see [`Raft::step_down`]); if not, a warning is logged too.
 pub(crate) fn handed_over(is_settled: bool) {
     info!(target: "agent.server", "leadership handed over");
     if !is_settled {

@@ -127,9 +127,9 @@ impl Catalogue for AgentCatalogue {
         newer_than: Option<u64>,
     ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
         async move {
-            // Abort the query as soon as gossip shows an older server, which a newly started agent
-            // may learn only while the query is in flight. An older leader would keep rejecting the
-            // query until `rpc_hold_timeout` expires.
+            // Abort the query as soon as gossip shows a server of version 0.1. Such a leader would
+            // keep rejecting it until `rpc_hold_timeout` expires. Checking once beforehand is not
+            // enough, because a newly started agent may not know all servers yet.
             let mut members = self.gossip.watch();
             let older = members
                 .wait_for(|members| upgrade::has_older(members))

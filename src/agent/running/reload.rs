@@ -48,14 +48,14 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Starts with the given settings, and with the certificates of the server port and of the API.
-    /// Returns the receiver for reload requests.
+    /// Creates the settings and the receiver for reload requests. `tls` holds the certificates of
+    /// the server port, and `https` those of the API.
     pub(crate) fn new(
         config: Config,
         (tls, https): (Tls, Tls),
         gossip: Gossip,
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
-        let (reload_requests, arrive) = mpsc::channel(RELOAD_QUEUE_MAX);
+        let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
         let now = watch::Sender::new(Arc::new(config));
         let settings = Self {
             now,
@@ -64,7 +64,7 @@ impl Settings {
             https,
             gossip,
         };
-        (settings, arrive)
+        (settings, receiver)
     }
 
     /// The current settings.
@@ -83,15 +83,15 @@ impl Settings {
     /// If the settings are invalid, too many requests are queued, or the program that embeds this
     /// agent does not support reloading.
     pub(crate) async fn request_reload(&self) -> Result<(), String> {
-        let (done, told) = oneshot::channel();
-        let nobody = || "this agent was started by a program that does not reload".to_owned();
+        let (done, result) = oneshot::channel();
+        let unsupported = || "this agent was started by a program that does not reload".to_owned();
         self.reload_requests
             .try_send(done)
             .map_err(|error| match error {
                 TrySendError::Full(_) => "busy: too many pending reloads, try again".to_owned(),
-                TrySendError::Closed(_) => nobody(),
+                TrySendError::Closed(_) => unsupported(),
             })?;
-        told.await.map_err(|_ended| nobody())?
+        result.await.map_err(|_ended| unsupported())?
     }
 
     /// Reads the settings again and applies those that do not need a restart. Certificates are
@@ -105,15 +105,17 @@ impl Settings {
             keys,
             rpc,
             https,
-        } = Self::read(reload).inspect_err(|mistakes| {
-            error!(target: "agent", error = mistakes, "settings not reloaded, keeping the previous settings");
+        } = Self::read(reload).inspect_err(|problems| {
+            error!(target: "agent", error = problems, "settings not reloaded, keeping the previous settings");
         })?;
         let before = self.now();
-        let is_switched = gossip_keys::are_switched(&before, &next);
-        let is_taken = |one: &&'static Setting| one.is_reloaded && !(is_switched && is_key(one));
+        let toggles_encryption = gossip_keys::toggles_encryption(&before, &next);
+        let is_applied =
+            |one: &&'static Setting| one.is_reloaded && !(toggles_encryption && is_key(one));
         let changed = before.differences(&next);
-        let (taken, left): (Vec<&Setting>, Vec<_>) = changed.into_iter().partition(is_taken);
-        let has_new_keys = taken.iter().any(|one| is_key(one));
+        let (applied, need_restart): (Vec<&Setting>, Vec<_>) =
+            changed.into_iter().partition(is_applied);
+        let has_new_keys = applied.iter().any(|one| is_key(one));
         if let Some(keys) = keys.filter(|_| has_new_keys) {
             self.gossip.configure_keys(keys).inspect_err(|error| {
                 error!(target: "agent", error, "settings not reloaded: cannot update the keyring");
@@ -121,8 +123,8 @@ impl Settings {
         }
         self.tls.take(&rpc);
         self.https.take(&https);
-        if !left.is_empty() {
-            warn!(target: "agent", settings = names(&left), "changed settings need a restart");
+        if !need_restart.is_empty() {
+            warn!(target: "agent", settings = names(&need_restart), "changed settings need a restart");
         }
         (reload.set_log_level)(next.log_level);
         // Keep these fields in sync with the settings that are marked `is_reloaded`.
@@ -151,17 +153,17 @@ impl Settings {
             (now.encrypt, now.encrypt_accept) = (next.encrypt, next.encrypt_accept);
         }
         self.now.send_replace(Arc::new(now));
-        info!(target: "agent", settings = names(&taken), "settings reloaded");
+        info!(target: "agent", settings = names(&applied), "settings reloaded");
         Ok(())
     }
 
     /// Reads and validates everything, without applying it.
     fn read(reload: &Reload) -> Result<Loaded, String> {
         let next = (reload.load)()?;
-        let keys = gossip_keys::of(&next).map_err(|mistake| mistake.to_string())?;
+        let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
         let https = Tls::load(&next.tls_of_https());
-        let https = https.map_err(|mistake| mistake.to_string())?;
-        let rpc = Tls::load(&next.tls_of_rpc()).map_err(|mistake| mistake.to_string())?;
+        let https = https.map_err(|error| error.to_string())?;
+        let rpc = Tls::load(&next.tls_of_rpc()).map_err(|error| error.to_string())?;
         Ok(Loaded {
             next,
             keys,

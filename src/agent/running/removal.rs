@@ -29,7 +29,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
 /// Stops this removed server. Reports the removal while the API is still up, records it on disk,
 /// and then leaves gossip, so that other members do not consider this server failed.
 async fn stop(parts: &Parts, verdict: Verdict) {
-    let why = verdict.prose(&parts.dir);
+    let why = verdict.message(&parts.dir);
     parts.why.remove(as_said(&why)).await;
     let stored = parts.dir.work(move |dir| dir.store(RECORD, &verdict)).await;
     if let Err(error) = stored {

@@ -1,9 +1,9 @@
 //! Enforces `server_rejoin_age_max`: a server that was offline for too long may not rejoin with its
 //! old data.
 //!
-//! Its data may be the only copy, for example if it is the only server or if all servers were off.
-//! So a sole voter always starts, and the error tells the operator to remove data only if the other
-//! servers have it.
+//! That data may be the only copy, for example if all servers were offline. The error therefore
+//! advises removing it only if the other servers are healthy. A cluster's only voter is exempt from
+//! the limit.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -25,9 +25,9 @@ const RECORD: &str = "last-seen";
 
 /// How often a running server updates its `last-seen` timestamp on disk (as in Consul).
 const NOTE_EVERY: Duration = Duration::from_hours(1);
-/// How often the server checks for a jump of the system clock. A machine without a clock battery
-/// jumps forward when it syncs its time. If it loses power before the next check, the stored
-/// timestamp looks too old at the next start.
+/// How often the server checks for a jump of the system clock, to rewrite `last-seen` after one.
+/// For example, a machine without a clock battery boots with an old date and then syncs its time. A
+/// timestamp from before the sync would make the server seem long offline at its next start.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The wall clock counts as changed if it diverges from the monotonic clock by more than this.
 /// Normal drift in an hour is smaller, and a smaller jump does not matter for

@@ -24,7 +24,7 @@ pub(crate) struct Verdict {
 
 impl Verdict {
     /// One line for the operator: who removed the server, when, and what to do.
-    pub(crate) fn prose(&self, dir: &DataDir) -> String {
+    pub(crate) fn message(&self, dir: &DataDir) -> String {
         let RemovalEntry { removal, index } = &self.said;
         let through = removal.through.as_ref();
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
@@ -48,15 +48,15 @@ impl Verdict {
 pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
     let verdict: Option<Verdict> = dir.load(RECORD)?;
     match verdict.filter(|verdict| verdict.said.removal.raft_id == raft_id) {
-        Some(verdict) => Err(AgentError::Removed(verdict.prose(dir))),
+        Some(verdict) => Err(AgentError::Removed(verdict.message(dir))),
         None => Ok(()),
     }
 }
 
 /// Converts the removal message to a readiness status, dropping the `removed: ` prefix that would
 /// repeat the reason code.
-pub(crate) fn as_said(prose: &str) -> Said {
-    let line = prose.strip_prefix("removed: ").unwrap_or(prose);
+pub(crate) fn as_said(message: &str) -> Said {
+    let line = message.strip_prefix("removed: ").unwrap_or(message);
     Said {
         line: line.to_owned(),
         ..Said::plain(Reason::Removed)
@@ -99,10 +99,10 @@ mod tests {
 
     #[test]
     fn the_reason_is_the_same_line_without_its_code() {
-        let prose = verdict().prose(&DataDir::memory());
-        let said = as_said(&prose);
+        let message = verdict().message(&DataDir::memory());
+        let said = as_said(&message);
         assert_eq!(said.reason, Reason::Removed);
-        assert_eq!(format!("{}: {}", said.reason, said.line), prose);
+        assert_eq!(format!("{}: {}", said.reason, said.line), message);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::agent::common::members::{alive_servers, is_alone, other_servers};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::peers::Peers;
-use crate::agent::server::bootstrap::Founding;
+use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::raft::view::RaftView;
@@ -25,7 +25,7 @@ use crate::why::{Facts, Said, Voter};
 /// within the maximum retry interval, 30 s by default.
 const KEY_MISMATCH_TTL: Duration = Duration::from_secs(40);
 
-/// Where the facts come from.
+/// The components whose state determines the agent's readiness.
 #[derive(Debug)]
 pub(crate) struct Inputs {
     pub(crate) why: Why,
@@ -33,7 +33,7 @@ pub(crate) struct Inputs {
     pub(crate) raft: Option<Raft>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) membership: Arc<Membership>,
-    pub(crate) founding: Option<Arc<Founding>>,
+    pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
     pub(crate) registered: watch::Receiver<bool>,
@@ -47,18 +47,18 @@ pub(super) struct Gatherer {
     own: NodeId,
     /// The log index that this server must apply to count as caught up: the commit index at the
     /// moment when it learned of the current leader.
-    goal: Option<u64>,
-    turned_key: u64,
-    turned_key_at: Option<Instant>,
+    catch_up_index: Option<u64>,
+    key_mismatches: u64,
+    key_mismatch_at: Option<Instant>,
 }
 
 impl Gatherer {
     pub(super) fn new(inputs: &Inputs) -> Self {
         Self {
             own: inputs.gossip.own().node_id,
-            goal: None,
-            turned_key: 0,
-            turned_key_at: None,
+            catch_up_index: None,
+            key_mismatches: 0,
+            key_mismatch_at: None,
         }
     }
 
@@ -80,13 +80,13 @@ impl Gatherer {
             is_current: self.is_current(status.as_ref(), is_registered),
             refusal: conflicts::refusal(&inputs.gossip),
             ambiguity: conflicts::ambiguity(&inputs.gossip),
-            strangers: conflicts::strangers(&inputs.gossip),
+            strangers: conflicts::refused_agents(&inputs.gossip),
             lacking: lacking(inputs, servers.len()),
             tls_called: conflicts::tls(&inputs.tls, &members, false),
             tls_caller: conflicts::tls(&inputs.tls, &members, true),
             is_called_with_another_key: self
                 .is_called_with_another_key(inputs.gossip.counters().turned_key),
-            founding: inputs.founding.as_ref().map(|founding| founding.said()),
+            founding: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.said()),
             voters: status
                 .map(|status| voters(&status, &members))
                 .unwrap_or_default(),
@@ -115,21 +115,25 @@ impl Gatherer {
     /// Later entries do not count, because a busy cluster always has entries in flight.
     fn is_caught_up(&mut self, status: &Status) -> bool {
         if status.leader.is_none() {
-            self.goal = None;
+            self.catch_up_index = None;
             return false;
         }
-        let goal = *self.goal.get_or_insert_with(|| status.commit.unwrap_or(0));
-        status.applied.is_some_and(|applied| applied >= goal)
+        let catch_up_index = *self
+            .catch_up_index
+            .get_or_insert_with(|| status.commit.unwrap_or(0));
+        status
+            .applied
+            .is_some_and(|applied| applied >= catch_up_index)
     }
 
-    /// Whether an agent was recently refused because of its gossip key. `turned` is the total
+    /// Whether an agent was recently refused because of its gossip key. `total` is the total
     /// number of refusals.
-    fn is_called_with_another_key(&mut self, turned: u64) -> bool {
-        if turned > self.turned_key {
-            self.turned_key = turned;
-            self.turned_key_at = Some(Instant::now());
+    fn is_called_with_another_key(&mut self, total: u64) -> bool {
+        if total > self.key_mismatches {
+            self.key_mismatches = total;
+            self.key_mismatch_at = Some(Instant::now());
         }
-        self.turned_key_at
+        self.key_mismatch_at
             .is_some_and(|at| at.elapsed() < KEY_MISMATCH_TTL)
     }
 
@@ -162,14 +166,14 @@ fn lacking(inputs: &Inputs, others: usize) -> usize {
 /// Servers that are not alive: their names, and their last known state.
 fn gone(members: &[Member]) -> Vec<(String, String)> {
     let gone = members.iter().filter(|m| m.status != MemberStatus::Alive);
-    let told = gone.filter_map(|member| {
+    let described = gone.filter_map(|member| {
         let addr = member.says.server()?.rpc_addr;
         Some((
             member.says.name.to_string(),
             format!("{addr}, {}", member.status.as_str()),
         ))
     });
-    let mut gone: Vec<(String, String)> = told.collect();
+    let mut gone: Vec<(String, String)> = described.collect();
     gone.sort();
     gone
 }
@@ -198,9 +202,9 @@ mod tests {
     fn gatherer() -> Gatherer {
         Gatherer {
             own: NodeId::new(1),
-            goal: None,
-            turned_key: 0,
-            turned_key_at: None,
+            catch_up_index: None,
+            key_mismatches: 0,
+            key_mismatch_at: None,
         }
     }
 

@@ -115,12 +115,12 @@ impl Why {
     pub(crate) async fn remove(&self, said: Said) {
         self.removed.send_replace(Some(said));
         let mut shown = self.shown.clone();
-        let told = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
-        let _told_or_hung = timeout(LIVE_WITHIN, told).await;
+        let published = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
+        let _published_or_hung = timeout(LIVE_WITHIN, published).await;
     }
 
     /// Records a progress message of the leave or shutdown.
-    pub(crate) fn tell(&self, stage: String) {
+    pub(crate) fn note_step(&self, stage: String) {
         self.leaving
             .send_modify(|stages| stages.get_or_insert_default().push(stage));
     }
@@ -158,7 +158,7 @@ impl Why {
     }
 
     /// Resolves at the next change of the readiness status or of a join source's state.
-    pub(crate) fn news(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
         let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
         shown.mark_unchanged();
         source_statuses.mark_unchanged();
@@ -181,7 +181,7 @@ impl Why {
         self.heartbeat.borrow().elapsed() < LIVE_WITHIN
     }
 
-    /// Marks the current reason as seen.
+    /// Marks the current readiness status as seen, so that `changed` waits for the next one.
     pub(crate) fn mark(&mut self) {
         self.shown.mark_unchanged();
     }
@@ -207,13 +207,13 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
         } else {
             POLL_INTERVAL
         };
-        publisher.tell(said, facts.cluster.is_some(), inputs.host.now_ms());
+        publisher.publish(said, facts.cluster.is_some(), inputs.host.now_ms());
         let _event_or_pause = timeout(pause, events.next()).await;
     }
 }
 
 impl Publisher {
-    pub(crate) fn tell(&self, said: Said, is_formed: bool, now_ms: u64) {
+    pub(crate) fn publish(&self, said: Said, is_formed: bool, now_ms: u64) {
         self.heartbeat.send_replace(Instant::now());
         if self.should_log(&said) {
             log(&said);
@@ -264,10 +264,10 @@ struct Events {
     source_statuses: watch::Receiver<Vec<SourceStatus>>,
     leaving: watch::Receiver<Option<Vec<String>>>,
     removed: watch::Receiver<Option<Said>>,
-    founding: Option<watch::Receiver<Said>>,
+    bootstrap: Option<watch::Receiver<Said>>,
     registered: watch::Receiver<bool>,
     raft: watch::Receiver<RaftView>,
-    told: watch::Receiver<ServerReason>,
+    server_status: watch::Receiver<ServerReason>,
 }
 
 impl Events {
@@ -277,17 +277,17 @@ impl Events {
             source_statuses: inputs.why.source_statuses.clone(),
             leaving: inputs.why.leaving.subscribe(),
             removed: inputs.why.removed.subscribe(),
-            founding: inputs.founding.as_ref().map(|founding| founding.watch()),
+            bootstrap: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.watch()),
             registered: inputs.registered.clone(),
             raft: inputs.raft_view.clone(),
-            told: inputs.peers.reason(),
+            server_status: inputs.peers.reason(),
         }
     }
 
     async fn next(&mut self) {
-        let founding = async {
-            match &mut self.founding {
-                Some(founding) => founding.changed().await,
+        let bootstrap = async {
+            match &mut self.bootstrap {
+                Some(bootstrap) => bootstrap.changed().await,
                 None => std::future::pending().await,
             }
         };
@@ -299,8 +299,8 @@ impl Events {
             Ok(()) = self.removed.changed() => {}
             Ok(()) = self.registered.changed() => {}
             Ok(()) = self.raft.changed() => {}
-            Ok(()) = self.told.changed() => {}
-            Ok(()) = founding => {}
+            Ok(()) = self.server_status.changed() => {}
+            Ok(()) = bootstrap => {}
             else => std::future::pending().await,
         }
     }

@@ -11,7 +11,7 @@ use crate::why::{Said, ServerWord};
 
 /// The message when other servers have a leader that cannot connect to this server's port.
 pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Said {
-    let told: Vec<String> = leaders
+    let described: Vec<String> = leaders
         .iter()
         .map(|leader| format!("{} at {}", leader.name, leader.addr))
         .collect();
@@ -21,7 +21,7 @@ pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Sai
         line: format!(
             "other servers have the leader {}, but nothing from it has reached this server's port \
              {own} for {} s; open that port for it, or correct `advertise_addr`",
-            told.join(" or "),
+            described.join(" or "),
             UNCALLED_AFTER.as_secs()
         ),
         missing: names.collect(),

@@ -52,7 +52,7 @@ async fn a_reason_holds_since_its_code_came_whatever_its_words_and_a_new_code_be
         ),
     ] {
         pass(second).await;
-        publisher.tell(said(reason, line), is_formed, at_ms);
+        publisher.publish(said(reason, line), is_formed, at_ms);
         let report = why.report();
         assert_eq!(report.said, said(reason, line));
         assert_eq!(report.is_formed, is_formed);
@@ -74,7 +74,7 @@ async fn whoever_follows_hears_of_a_change_of_code_words_or_cluster_and_of_nothi
     let (mut why, publisher) = why();
     let mut hears = |reason, line, is_formed| {
         why.mark();
-        publisher.tell(said(reason, line), is_formed, 0);
+        publisher.publish(said(reason, line), is_formed, 0);
         futures_util::FutureExt::now_or_never(why.changed()).is_some()
     };
     assert!(hears(Reason::NoLeader, "a", false));
@@ -89,7 +89,7 @@ async fn an_agent_is_live_while_its_loop_turns_and_for_five_seconds_more() {
     let (why, publisher) = why();
     for _ in 0..10 {
         pass(Duration::from_secs(4)).await;
-        publisher.tell(Said::plain(Reason::NoLeader), false, 0);
+        publisher.publish(Said::plain(Reason::NoLeader), false, 0);
         assert!(why.report().is_live);
     }
     pass(Duration::from_millis(4_999)).await;

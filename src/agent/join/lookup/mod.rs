@@ -30,13 +30,13 @@ const NAME_DEADLINE: Duration = Duration::from_secs(12);
 /// The hosts and ports that a join source lists, before DNS resolution.
 pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 
-/// Resolves sources. Clones share their state.
+/// Resolves join sources to addresses. Clones share their state.
 #[derive(Debug, Clone)]
 pub(crate) struct Lookup {
     io: Arc<Io>,
     rate_limiter: RateLimiter,
-    /// The auto-detected provider settings, such as a region, that were already logged. This keeps
-    /// each from being logged twice.
+    /// The auto-detected provider settings (such as a region) logged so far, so that each is logged
+    /// only once.
     logged: Arc<Mutex<BTreeSet<String>>>,
     /// The port for addresses without one: this agent's own gossip port, as in Consul.
     default_port: u16,
@@ -63,7 +63,7 @@ pub(crate) struct Listed {
     /// How long the result stays valid, if the source provides a TTL.
     pub(crate) fresh_for: Option<Duration>,
     /// The listed hosts and ports before DNS resolution.
-    pub(crate) text: HostList,
+    pub(crate) hosts: HostList,
     /// The explanation for an empty result.
     pub(crate) why_empty: Option<String>,
 }
@@ -77,8 +77,8 @@ pub(crate) struct Unresolved {
     pub(crate) kind: Kind,
     /// Whether and when to retry.
     pub(crate) retry: Retry,
-    /// Whether DNS reported that the name does not exist or has no address, which may change at any
-    /// moment.
+    /// Whether DNS reported that the name does not exist or has no address. Such a lookup is
+    /// retried soon, because the record may appear at any moment.
     pub(crate) is_absent: bool,
 }
 
@@ -145,7 +145,7 @@ impl Lookup {
             Source::Address(address) => self.address(address).await,
             Source::Query(query) => {
                 let notes = Notes::default();
-                let outcome = if let Some(outcome) = self.rate_limiter.recall(query) {
+                let outcome = if let Some(outcome) = self.rate_limiter.cached(query) {
                     outcome
                 } else {
                     let io = Io::clone(&self.io).with_notes(&notes);
@@ -160,14 +160,14 @@ impl Lookup {
     }
 
     /// Allows an immediate new lookup of the join sources whose API rejected the credentials.
-    pub(crate) fn forget_refusals(&self) {
-        self.rate_limiter.forget_refusals();
+    pub(crate) fn clear_auth_errors(&self) {
+        self.rate_limiter.clear_auth_errors();
     }
 
     /// The hosts and ports that a query lists, without DNS resolution; `None` on error.
-    pub(crate) async fn text(&self, query: &Query) -> Option<HostList> {
+    pub(crate) async fn hosts(&self, query: &Query) -> Option<HostList> {
         let answer = quorate_providers::resolve(query, &self.io).await.ok()?;
-        Some(text(&answer))
+        Some(hosts(&answer))
     }
 
     /// Resolves one configured IP address or DNS name to socket addresses.
@@ -212,7 +212,7 @@ impl Lookup {
     /// Resolves the host names in a provider's result. Names that fail to resolve are recorded in
     /// [`Listed::gaps`].
     async fn contacts(&self, answer: Answer, notes: &Notes) -> Listed {
-        let text = text(&answer);
+        let hosts = hosts(&answer);
         let why_empty = answer.why_empty(notes);
         let mut is_complete = answer.is_complete();
         let mut gaps: Vec<Gap> = answer
@@ -251,7 +251,7 @@ impl Lookup {
             is_complete,
             gaps,
             fresh_for,
-            text,
+            hosts,
             why_empty,
         }
     }
@@ -265,7 +265,7 @@ fn missing(part: &str, error: &ResolveError) -> Gap {
     }
 }
 
-fn text(answer: &Answer) -> HostList {
+fn hosts(answer: &Answer) -> HostList {
     let contacts = answer.contacts.iter();
     contacts
         .map(|contact| (contact.host.clone(), contact.port))
@@ -368,7 +368,7 @@ mod tests {
             assert!(matches!(error.retry, Retry::After(_)), "{error:?}");
         }
         assert_eq!(calls(), 1);
-        lookup.forget_refusals();
+        lookup.clear_auth_errors();
         drop(lookup.source(&source, 3).await);
         assert_eq!(calls(), 2);
         tokio::time::advance(Duration::from_mins(15)).await;

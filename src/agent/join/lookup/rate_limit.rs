@@ -35,7 +35,7 @@ struct Cached {
 impl RateLimiter {
     /// The cached result, if the query is still rate limited. A cached error carries the time
     /// remaining until the next attempt.
-    pub(crate) fn recall(&self, query: &Query) -> Option<Outcome> {
+    pub(crate) fn cached(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut cache = lock(&self.cache);
         cache.retain(|one| one.until > now);
@@ -64,7 +64,7 @@ impl RateLimiter {
 
     /// Drops cached authentication and permission errors, because an operator may have corrected
     /// the credentials.
-    pub(crate) fn forget_refusals(&self) {
+    pub(crate) fn clear_auth_errors(&self) {
         let is_refusal = |one: &Cached| {
             let kind = one.outcome.as_ref().map_err(ResolveError::kind);
             matches!(kind, Err(Kind::Credentials | Kind::Denied))
@@ -73,8 +73,8 @@ impl RateLimiter {
     }
 }
 
-/// Minimum delay before the next request: the provider's interval, scaled by the number of agents
-/// that share the quota, or the retry delay that the API requested if that is longer.
+/// Minimum delay before the next request. This is the provider's interval, scaled by the number of
+/// agents that share the quota. If the API asked for a longer delay, that is used instead.
 fn pause(query: &Query, agents: usize, outcome: &Outcome) -> Duration {
     let times = u32::try_from(agents.div_ceil(AGENTS)).unwrap_or(u32::MAX);
     let own = quorate_providers::pace(query).interval;
@@ -107,12 +107,12 @@ mod tests {
         ResolveError::new(kind, "hetzner", "list")
     }
 
-    /// For how many seconds a result is returned.
+    /// How many seconds a result stays cached.
     async fn counts_for(text: &str, agents: usize, outcome: Outcome) -> u64 {
         let (rate_limiter, query) = (RateLimiter::default(), query(text));
         let begun = Instant::now();
         drop(rate_limiter.keep(&query, agents, outcome));
-        while rate_limiter.recall(&query).is_some() {
+        while rate_limiter.cached(&query).is_some() {
             tokio::time::advance(Duration::from_secs(1)).await;
         }
         begun.elapsed().as_secs()
@@ -149,7 +149,7 @@ mod tests {
         let (rate_limiter, query) = (RateLimiter::default(), query(CLOUD));
         drop(rate_limiter.keep(&query, 3, Err(throttled)));
         tokio::time::advance(Duration::from_mins(5)).await;
-        let again = rate_limiter.recall(&query).unwrap().unwrap_err();
+        let again = rate_limiter.cached(&query).unwrap().unwrap_err();
         assert_eq!(again.retry(), Retry::After(Duration::from_mins(15)));
     }
 
@@ -161,8 +161,8 @@ mod tests {
         let throttled = Err(error(Kind::Throttled).with_pause(pause));
         drop(rate_limiter.keep(&robot, 1, refused));
         drop(rate_limiter.keep(&cloud, 1, throttled));
-        rate_limiter.forget_refusals();
-        assert!(rate_limiter.recall(&robot).is_none());
-        assert!(rate_limiter.recall(&cloud).is_some());
+        rate_limiter.clear_auth_errors();
+        assert!(rate_limiter.cached(&robot).is_none());
+        assert!(rate_limiter.cached(&cloud).is_some());
     }
 }

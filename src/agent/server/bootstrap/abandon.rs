@@ -3,13 +3,13 @@
 
 use tracing::warn;
 
-use super::Founding;
+use super::BootstrapDriver;
 use crate::agent::common::chain;
 use crate::bootstrap::{self, Decision, Ledger, Raft, Seat, Waiting};
 use crate::http::{Abandoned, NodeError};
 use crate::types::Reason;
 
-impl Founding {
+impl BootstrapDriver {
     /// Aborts the bootstrap proposal that this server has accepted, if the protocol cannot resolve
     /// it on its own.
     ///
@@ -43,7 +43,8 @@ impl Founding {
     /// Checks that the bootstrap proposal is stuck. A proposal that still makes progress must not
     /// be abandoned, because it could succeed on other servers.
     ///
-    /// `Decision::Ask` only gathers information, so in that case the last published status is used.
+    /// `Decision::Ask` (query the other servers) does not show whether the proposal is stuck, so
+    /// the last published status decides in that case.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
         match ledger.seat() {
             Seat::Member(cluster) => {

@@ -1,17 +1,18 @@
 //! Decides which cluster's raft messages this server accepts.
 
-use super::Founding;
+use super::BootstrapDriver;
 use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{self, Admission, Seat, Speech};
 
-impl Founding {
+impl BootstrapDriver {
     /// Checks whether to accept a raft message. The error explains a rejection.
     ///
-    /// A message has no effect if it is malformed, or is meant for a previous raft id at this
-    /// address. A server without a cluster accepts messages only from a cluster of which it knows a
-    /// member. A legitimate leader found this server through gossip, so this server must have seen
-    /// that leader's cluster too.
+    /// A malformed message has no effect, nor has one for a raft id that used this address before.
+    ///
+    /// A server without a cluster rejects the message unless it knows a member of the sender's
+    /// cluster. This does not exclude a legitimate leader: it found this server through gossip, so
+    /// gossip has also told this server about the leader's cluster.
     pub(crate) async fn admit(&self, speech: Speech, message: &[u8]) -> Result<(), String> {
         if *self.speech.borrow()
             == Some(Speech {
@@ -26,11 +27,11 @@ impl Founding {
             .inspect(message)
             .map_err(|error| error.to_string())?;
         let mut ledger_store = self.ledger_store.lock().await;
-        let is_blank = *ledger_store.ledger().seat() == Seat::Blank;
-        if is_blank && let Some(why) = self.obstacle() {
+        let has_no_cluster = *ledger_store.ledger().seat() == Seat::Blank;
+        if has_no_cluster && let Some(why) = self.obstacle() {
             return Err(why);
         }
-        if is_blank
+        if has_no_cluster
             && !self
                 .view(&ledger_store)
                 .clusters()
@@ -59,6 +60,6 @@ impl Founding {
             return Some("not all join sources have been tried yet".to_owned());
         }
         conflicts::ambiguity(&self.deps.gossip)
-            .map(|torn| format!("{}: {}", torn.reason, torn.line))
+            .map(|conflict| format!("{}: {}", conflict.reason, conflict.line))
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Founding, LedgerStore};
+use super::{BootstrapDriver, LedgerStore};
 use crate::agent::common::lock;
 use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server, View};
 use crate::peers::FRESH;
@@ -21,7 +21,7 @@ const OVERDUE: Duration = Duration::from_secs(4);
 /// `None` means that the server did not respond.
 pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
 
-impl Founding {
+impl BootstrapDriver {
     /// Records a server's response about the outcome of a bootstrap attempt, or that it did not
     /// respond. A response from an unexpected raft id counts as no response.
     pub(super) fn note_fate(&self, server: RaftId, answer: Option<Answer>) {
@@ -42,18 +42,20 @@ impl Founding {
     /// Collects the inputs of a bootstrap decision.
     pub(super) fn view(&self, ledger_store: &LedgerStore) -> View {
         let fates = lock(&self.fates);
-        // Read the clusters known from outside the member list (`heard_of`) before `members`.
-        // Gossip moves entries atomically from the former to the latter, so reading in this order
-        // cannot miss a cluster.
+        // Read `heard_of` before `members`. It holds clusters that have no member in the member
+        // list yet. Gossip may move a cluster from there to `members` at any time, so reading in
+        // the opposite order could miss it in both.
         let called = self.deps.gossip.heard_of();
         let members = self.deps.gossip.members();
         let others = members.iter().filter_map(|member| self.peer(member));
         let evidence = self.deps.evidence.borrow();
         let bound = ledger_store.ledger().bound();
-        let is_fresh = |disk: &RaftId, at: &Instant| {
-            bound.is_some_and(|bound| bound.has(*disk)) && at.elapsed() < FRESH
+        let is_fresh = |raft_id: &RaftId, at: &Instant| {
+            bound.is_some_and(|bound| bound.has(*raft_id)) && at.elapsed() < FRESH
         };
-        let fates = fates.iter().filter(|(disk, (_, at))| is_fresh(disk, at));
+        let fates = fates
+            .iter()
+            .filter(|(raft_id, (_, at))| is_fresh(raft_id, at));
         View {
             own: Own {
                 server: self.settings.server.clone(),
@@ -66,7 +68,9 @@ impl Founding {
             unreached: evidence.unreached(&members),
             open_sources: evidence.open_sources.clone(),
             called,
-            fates: fates.map(|(disk, (fate, _))| (*disk, *fate)).collect(),
+            fates: fates
+                .map(|(raft_id, (fate, _))| (*raft_id, *fate))
+                .collect(),
             is_overdue: bound.is_some() && ledger_store.bound_for() >= OVERDUE,
         }
     }

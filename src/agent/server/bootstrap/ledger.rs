@@ -10,9 +10,9 @@ use crate::datadir::{DataDir, DataDirError};
 /// Name under which this server's bootstrap state is stored in the data directory.
 pub(crate) const RECORD: &str = "founding";
 
-/// Name of a marker file that exists from just before this server joins a cluster until raft's
-/// first write. It tells two causes of an empty log apart: with the marker, the server merely
-/// stopped before that write; without it, the log was lost.
+/// Name of the marker file that says that an empty raft log is expected. It is created just before
+/// this server joins a cluster, and removed after raft's first write. If a cluster member starts
+/// with an empty log and no marker, its log was lost.
 const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 
 /// The bootstrap record ([`Ledger`]), kept in sync with its file.
@@ -27,8 +27,8 @@ pub(crate) struct LedgerStore {
 }
 
 impl LedgerStore {
-    /// Loads the persisted bootstrap state. If this server was still collecting promises for a new
-    /// cluster when it stopped, that attempt is aborted.
+    /// Loads the persisted bootstrap state. If this server stopped while waiting for others to
+    /// accept its proposal of a new cluster, that proposal is aborted.
     ///
     /// # Errors
     /// If the record is damaged, or cannot be written.
@@ -68,8 +68,8 @@ impl LedgerStore {
         self.bound_since.elapsed()
     }
 
-    /// Creates the marker file that records that raft has written nothing yet. Call this before
-    /// storing a cluster id in the ledger.
+    /// Creates the marker file that says an empty raft log is expected. Call this before storing a
+    /// cluster id in the bootstrap state.
     ///
     /// # Errors
     /// If the disk write fails.

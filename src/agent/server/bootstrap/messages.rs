@@ -38,9 +38,9 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     };
     let failed = with(MemberStatus::Failed);
     let missing: Vec<String> = failed.map(|member| member.says.name.to_string()).collect();
-    let is_memory = missing.is_empty() && with(MemberStatus::Alive).next().is_none();
+    let is_only_on_disk = missing.is_empty() && with(MemberStatus::Alive).next().is_none();
     let mut line = format!("cluster {cluster} exists; waiting to be added to it");
-    if is_memory {
+    if is_only_on_disk {
         line.push_str("; none of its servers is known now, only this data directory refers to it");
     }
     if !missing.is_empty() {

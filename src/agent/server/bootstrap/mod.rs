@@ -47,9 +47,9 @@ const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
 
-/// The bootstrap protocol of one server.
+/// Runs this server's part of the protocol that creates a new cluster.
 #[derive(Debug)]
-pub(crate) struct Founding {
+pub(crate) struct BootstrapDriver {
     settings: BootstrapSettings,
     deps: Dependencies,
     ledger_store: Mutex<LedgerStore>,
@@ -63,7 +63,7 @@ pub(crate) struct Founding {
     changed: Notify,
 }
 
-impl Founding {
+impl BootstrapDriver {
     pub(crate) fn new(
         settings: BootstrapSettings,
         deps: Dependencies,
@@ -97,8 +97,8 @@ impl Founding {
         self.progress.subscribe()
     }
 
-    /// Handles a bootstrap message from another server. If this server accepts a proposal, that
-    /// promise is on disk before this returns.
+    /// Handles a bootstrap message from another server. If this server accepts a proposed cluster,
+    /// it records that on disk before responding.
     pub(crate) async fn answer(
         &self,
         from: NodeId,
@@ -107,7 +107,7 @@ impl Founding {
         let mut ledger_store = self.ledger_store.lock().await;
         let step = bootstrap::answer(&self.view(&ledger_store), message);
         if let Some(next) = step.write {
-            self.log_promise(from, &next);
+            self.log_acceptance(from, &next);
             let written = self.write(&mut ledger_store, next).await;
             written.inspect_err(|error| {
                 warn!(target: "agent.server", error = %chain(error),
@@ -120,15 +120,19 @@ impl Founding {
     /// Runs the protocol until this server is in a cluster. From then on, reports whether the
     /// cluster can elect a leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        let founding = async {
+        let protocol = async {
             self.wait_for_sources().await;
             Arc::clone(&self).run_protocol().await;
         };
-        let hearing = async {
+        let first_join_round = async {
             conflicts::sources_tried(self.deps.evidence.clone()).await;
             self.sources_tried.send_replace(true);
         };
-        tokio::join!(founding, hearing, self.clear_marker_on_first_write());
+        tokio::join!(
+            protocol,
+            first_join_round,
+            self.clear_marker_on_first_write()
+        );
     }
 
     /// Removes the `raft-unspoken` marker file after raft's first write. From then on, an empty log
@@ -208,8 +212,8 @@ impl Founding {
                 self.wait(said, events).await;
             }
             Decision::Serve(cluster) => {
-                // Store the cluster id again, in case the process crashed after writing the ledger
-                // but before writing the id.
+                // Store the cluster id again. It has its own file, and the process may have crashed
+                // between writing the bootstrap state and writing that file.
                 self.deps.membership.enter(cluster).await?;
                 self.publish_status(messages::formed(cluster));
             }
@@ -233,7 +237,8 @@ impl Founding {
         Ok(())
     }
 
-    /// Gives raft its first entry, which lists the members. Raft then elects a leader at once.
+    /// Writes raft's first log entry, which lists the initial voters. Raft then elects a leader at
+    /// once.
     async fn initialize(&self, proposal: &Proposal) -> Result<(), BootstrapError> {
         let members = proposal.members.iter().map(round::as_voter).collect();
         let raft = &self.deps.raft;
@@ -338,7 +343,7 @@ impl Founding {
 
     /// Logs Consul's "Attempting bootstrap" message when this server accepts a proposal. As in
     /// Consul, every member of the new cluster logs it.
-    fn log_promise(&self, from: NodeId, next: &Ledger) {
+    fn log_acceptance(&self, from: NodeId, next: &Ledger) {
         let Seat::Promised {
             proposal,
             refused: false,

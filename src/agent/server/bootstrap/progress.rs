@@ -13,13 +13,15 @@ pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
         Expectation::Alone => Some(1),
     };
     let own = view.own.server.name.to_string();
-    let alike = view
+    let same_expectation = view
         .blank()
         .filter(|peer| peer.expectation == view.own.expectation);
-    let mut here: Vec<String> = alike.map(|peer| peer.server.name.to_string()).collect();
+    let mut here: Vec<String> = same_expectation
+        .map(|peer| peer.server.name.to_string())
+        .collect();
     here.push(own.clone());
     here.sort();
-    let founding = Founding {
+    let progress = Founding {
         expect,
         here,
         ..Founding::default()
@@ -28,39 +30,39 @@ pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
         Decision::Serve(_) | Decision::Join(_) => None,
         Decision::Propose(_) => Some(Founding {
             proposer: Some(own),
-            ..founding
+            ..progress
         }),
-        Decision::Wait(waiting) => Some(with_wait(founding, waiting)),
+        Decision::Wait(waiting) => Some(with_wait(progress, waiting)),
         Decision::Write { .. } | Decision::Wipe(_) | Decision::Initialize(_) | Decision::Ask(_) => {
-            Some(founding)
+            Some(progress)
         }
     }
 }
 
-fn with_wait(founding: Founding, waiting: &Waiting) -> Founding {
+fn with_wait(progress: Founding, waiting: &Waiting) -> Founding {
     match waiting {
         Waiting::UnknownPeers { .. } => Founding {
             silent: waiting.missing(),
-            ..founding
+            ..progress
         },
         Waiting::Blocked { cluster, .. } => Founding {
             silent: waiting.missing(),
             cluster: Some(*cluster),
-            ..founding
+            ..progress
         },
         Waiting::StandBy { proposer } => Founding {
             proposer: Some(proposer.to_string()),
-            ..founding
+            ..progress
         },
         Waiting::InProgress { cluster, proposer } => Founding {
             cluster: Some(*cluster),
             proposer: proposer.as_ref().map(ToString::to_string),
-            ..founding
+            ..progress
         },
         Waiting::NotAsked
         | Waiting::LedgerLost
         | Waiting::Ambiguous { .. }
         | Waiting::Mismatch { .. }
-        | Waiting::Servers { .. } => founding,
+        | Waiting::Servers { .. } => progress,
     }
 }

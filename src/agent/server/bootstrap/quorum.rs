@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Founding, messages};
+use super::{BootstrapDriver, messages};
 use crate::agent::server::leader::{peers, servers};
 use crate::autopilot::quorum_lost;
 use crate::raft::Status;
@@ -17,12 +17,12 @@ use crate::why::Said;
 
 /// How often the voters are checked while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the cluster must be leaderless before voters are reported as missing: enough for three
-/// elections. Gossip needs two more seconds to detect a dead leader, so the report is accurate
-/// after 5 s. The requirement is to report the cause of an outage within 10 s.
+/// How long to wait for a new leader before reporting voters as missing. This allows for three
+/// elections. Gossip takes about 5 s to detect a dead leader, so the report may be incomplete at
+/// first. It is still accurate within the 10 s allowed for explaining an outage.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
-impl Founding {
+impl BootstrapDriver {
     /// Reports why there is no leader whenever the cluster loses it. Runs until raft shuts down.
     pub(super) async fn watch_quorum(&self, cluster: ClusterId) {
         let mut view = self.deps.raft_view.clone();

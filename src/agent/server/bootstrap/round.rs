@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
-use super::{ASK_DEADLINE, BootstrapError, Founding};
+use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError};
 use crate::agent::common::join_with;
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
@@ -25,7 +25,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum backoff after a failed bootstrap attempt.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-impl Founding {
+impl BootstrapDriver {
     /// Proposes a cluster, counts the responses, and creates the cluster or aborts. Each state
     /// change is persisted before other servers are told of it.
     pub(super) async fn propose(
@@ -70,8 +70,8 @@ impl Founding {
             .map(|server| send(&self.deps.pool, server, message.clone(), ROUND_LIMIT))
             .collect();
         loop {
-            if let Some(founded) = self.close(tally, false).await? {
-                return Ok(founded);
+            if let Some(is_created) = self.close(tally, false).await? {
+                return Ok(is_created);
             }
             match timeout_at(until, answers.next()).await {
                 Ok(Some(Some(answer))) => {
@@ -114,8 +114,8 @@ impl Founding {
         }
     }
 
-    /// Notifies the other servers that the bootstrap proposal was aborted, which releases them from
-    /// their promises. A server that misses the message queries the other members later.
+    /// Notifies the other servers that the bootstrap proposal was aborted, so that they can accept
+    /// another one. A server that misses the message finds out later by querying the others.
     async fn broadcast_abort(&self, tally: &Tally) {
         let message = Message::Over(tally.proposal().ballot);
         let told = tally
@@ -137,13 +137,13 @@ pub(super) async fn send(
     sent.await.ok()
 }
 
-/// Formats the members' addresses as Consul's log does.
+/// Formats the addresses of the proposed cluster's initial voters as Consul's log does.
 pub(super) fn listed(proposal: &Proposal) -> String {
     let addresses = proposal.members.iter().map(|member| member.rpc_addr);
     format!("[{}]", join_with(addresses, " "))
 }
 
-/// The entry of this member in raft's configuration.
+/// Converts a server of the proposed cluster to its entry in the raft configuration.
 pub(super) fn as_voter(server: &Server) -> (RaftId, Peer) {
     let peer = Peer {
         node_id: server.node_id,

@@ -41,7 +41,7 @@ impl Health {
     }
 
     /// Publishes the health of all servers.
-    pub(crate) fn tell(
+    pub(crate) fn publish(
         &self,
         view: &View,
         status: &Status,

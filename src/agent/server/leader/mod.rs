@@ -159,7 +159,7 @@ impl Reconciler {
             heartbeat: self.raft.heartbeat(),
         };
         view.stable = self.health.observe(&view, stability);
-        self.health.tell(&view, &status, &members, stability);
+        self.health.publish(&view, &status, &members, stability);
         Some(view)
     }
 
@@ -178,9 +178,9 @@ impl Reconciler {
         self.peers.table(|table, now| table.fails_tls(server, now))
     }
 
-    /// Whether a new server may be added. Gossip admits any agent that has the gossip key, but raft
-    /// cannot replicate to a server whose certificate is rejected. A server that is merely slow is
-    /// added.
+    /// Whether a new server may be added to raft, which cannot replicate to it if the TLS handshake
+    /// fails. Being a gossip member does not rule that out, because gossip checks only the gossip
+    /// key. Other probe failures, such as a timeout, do not exclude the server.
     async fn may_add(&self, server: &Server) -> bool {
         if !self.tls.dials_tls() {
             return true;
@@ -257,10 +257,12 @@ pub(crate) fn servers(members: &[Member]) -> Vec<Server> {
 
 /// The highest `bootstrap_expect` among the servers.
 fn expected(members: &[Member]) -> Option<usize> {
-    let told = members
+    let expecting = members
         .iter()
         .filter_map(|member| member.says.server()?.expect);
-    told.max().and_then(|expect| usize::try_from(expect).ok())
+    expecting
+        .max()
+        .and_then(|expect| usize::try_from(expect).ok())
 }
 
 fn as_server(member: &Member) -> Option<Server> {
@@ -309,7 +311,7 @@ mod tests {
 
     #[test]
     fn a_cluster_is_meant_to_have_as_many_servers_as_any_of_them_was_told() {
-        let told = |n: u8, expect: Option<u32>| {
+        let expecting = |n: u8, expect: Option<u32>| {
             let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
             if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {
                 role.expect = expect;
@@ -317,8 +319,13 @@ mod tests {
             member
         };
         let client = member(50, "web1", MemberStatus::Alive, Role::Client);
-        assert_eq!(expected(&[client.clone(), told(1, None)]), None);
-        let all = [told(1, Some(3)), told(2, Some(5)), told(3, None), client];
+        assert_eq!(expected(&[client.clone(), expecting(1, None)]), None);
+        let all = [
+            expecting(1, Some(3)),
+            expecting(2, Some(5)),
+            expecting(3, None),
+            client,
+        ];
         assert_eq!(expected(&all), Some(5));
     }
 }

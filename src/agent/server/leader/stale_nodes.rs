@@ -101,7 +101,7 @@ mod tests {
     use crate::types::RaftId;
 
     /// A node that is in the catalogue, and in no member list.
-    const GHOST: u8 = 7;
+    const STALE_NODE: u8 = 7;
 
     fn register(n: u8) -> Command {
         Command::RegisterNode(NodeRecord {
@@ -121,12 +121,12 @@ mod tests {
         names.collect()
     }
 
-    /// A leader whose catalogue has `s1` and the ghost, and a follower with the same state.
+    /// A leader whose catalogue has `s1` and the stale node, and a follower with the same state.
     async fn two() -> (Raft, Raft) {
         let cluster = Cluster::in_memory();
         let nodes = cluster.found(&[RaftId::new(1), RaftId::new(2)]).await;
         let leading = leader(&nodes).await;
-        for n in [1, GHOST] {
+        for n in [1, STALE_NODE] {
             leading.write(register(n)).await.unwrap();
         }
         let is_other = |node: &&Raft| node.status().id != leading.status().id;
@@ -142,10 +142,13 @@ mod tests {
         let (raft, _follower) = two().await;
         let mut stale_nodes = StaleNodes::default();
         let known = [server(1, "s1", MemberStatus::Failed)];
-        let both = [known[0].clone(), server(GHOST, "s7", MemberStatus::Alive)];
+        let both = [
+            known[0].clone(),
+            server(STALE_NODE, "s7", MemberStatus::Alive),
+        ];
         stale_nodes.sweep(&raft, &known).await;
         tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;
-        // Now gossip knows it; from here on it does not.
+        // The node briefly appears in the member list, which resets its timer.
         stale_nodes.sweep(&raft, &both).await;
         stale_nodes.sweep(&raft, &known).await;
         tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;

@@ -171,14 +171,14 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let raft_id = load_raft_id(dir, path)?;
     let ledger = load_ledger(dir)?;
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
-    // The bootstrap record (`ledger`) alone does not show whether the cluster exists: the process
-    // may have crashed after raft's first commit but before updating the ledger. Any log entry
-    // after the first was written by a leader, and may have been acknowledged.
+    // Check raft's data as well as the bootstrap record (`ledger`) for whether the cluster exists.
+    // The process may have crashed after raft's first commit, before updating that record. A second
+    // log entry also counts: a leader wrote it, and may have acknowledged it.
     let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
-    let is_founded = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
+    let cluster_exists = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
     let cluster = ledger
         .raft_cluster()
-        .filter(|_| is_founded && stored.last.is_some());
+        .filter(|_| cluster_exists && stored.last.is_some());
     let cluster = cluster.ok_or_else(|| RecoverError::NoCluster {
         dir: path.to_owned(),
     })?;

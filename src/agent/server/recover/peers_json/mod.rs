@@ -92,7 +92,7 @@ pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     };
     let peers = configuration(entries, &found.stored)?;
     if peers.iter().all(|peer| peer.id != found.raft_id) {
-        return Err(wrong(format!(
+        return Err(invalid(format!(
             "it leaves out this server, whose raft id is {}; add it, or leave the server stopped \
              and start it later with an empty data directory",
             found.raft_id
@@ -161,33 +161,33 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>, RecoverError> {
         .read_to_end(&mut text)
         .map_err(RecoverError::file("read", path))?;
     if u64::try_from(text.len()).map_or(true, |len| len > BYTES_MAX) {
-        return Err(wrong(format!("it is longer than {BYTES_MAX} bytes")));
+        return Err(invalid(format!("it is longer than {BYTES_MAX} bytes")));
     }
     Ok(Some(text))
 }
 
-fn wrong(why: impl Into<String>) -> RecoverError {
+fn invalid(why: impl Into<String>) -> RecoverError {
     RecoverError::PeersJson { why: why.into() }
 }
 
 fn parse(text: &[u8]) -> Result<Vec<Entry>, RecoverError> {
-    let text = decode_text(text).map_err(|error| wrong(format!("it {error}")))?;
+    let text = decode_text(text).map_err(|error| invalid(format!("it {error}")))?;
     if !text.trim_start().starts_with('[') {
-        return Err(wrong(
+        return Err(invalid(
             "it is empty or does not begin with [; write only a JSON list, without comments, as \
              peers.info shows",
         ));
     }
     if serde_json::from_str::<Vec<String>>(&text).is_ok_and(|old| !old.is_empty()) {
-        return Err(wrong(
+        return Err(invalid(
             "a list of addresses is the format of raft protocol 2; list objects with id and \
              address",
         ));
     }
     let entries: Vec<Entry> =
-        serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     if entries.len() > MEMBERS_MAX {
-        return Err(wrong(format!("more than {MEMBERS_MAX} servers")));
+        return Err(invalid(format!("more than {MEMBERS_MAX} servers")));
     }
     Ok(entries)
 }
@@ -200,15 +200,15 @@ fn configuration(entries: Vec<Entry>, stored: &Stored) -> Result<Vec<StoredPeer>
         let known = resolve(&entry.id, stored)?;
         let rpc_addr: SocketAddr = entry.address.parse().map_err(|_no_address| {
             let Entry { id, address, .. } = &entry;
-            wrong(format!(
+            invalid(format!(
                 "address {address:?} of {id} is not an IP address with a port"
             ))
         })?;
         if peers.iter().any(|peer| peer.id == known.id) {
-            return Err(wrong(format!("found duplicate ID: {}", entry.id)));
+            return Err(invalid(format!("found duplicate ID: {}", entry.id)));
         }
         if peers.iter().any(|peer| peer.peer.rpc_addr == rpc_addr) {
-            return Err(wrong(format!("found duplicate address: {rpc_addr}")));
+            return Err(invalid(format!("found duplicate address: {rpc_addr}")));
         }
         peers.push(StoredPeer {
             id: known.id,
@@ -220,7 +220,7 @@ fn configuration(entries: Vec<Entry>, stored: &Stored) -> Result<Vec<StoredPeer>
         });
     }
     if peers.iter().all(|peer| !peer.is_voter) {
-        return Err(wrong("need at least one voter in configuration"));
+        return Err(invalid("need at least one voter in configuration"));
     }
     Ok(peers)
 }
@@ -239,11 +239,11 @@ fn resolve<'a>(id: &str, stored: &'a Stored) -> Result<&'a StoredPeer, RecoverEr
     match (by_raft, by_node.as_slice()) {
         (Some(peer), _) => Ok(peer),
         (None, [peer]) => Ok(*peer),
-        (None, []) => Err(wrong(format!(
+        (None, []) => Err(invalid(format!(
             "id {id} is not in the last raft configuration; its servers are {}",
             listed(stored.peers.iter())
         ))),
-        (None, several) => Err(wrong(format!(
+        (None, several) => Err(invalid(format!(
             "node id {id} belongs to several raft nodes; name one by its raft id: {}",
             listed(several.iter().copied())
         ))),
@@ -258,9 +258,9 @@ fn listed<'a>(peers: impl Iterator<Item = &'a StoredPeer>) -> String {
     join_with(texts, ", ")
 }
 
-/// The cluster's id after the change. It stays the same if every majority of the old voters
-/// includes a server of every majority of the new ones. Otherwise the new id is computed from the
-/// old one and the new voters, so that all servers with the same file get the same id.
+/// The cluster id after the recovery. It is kept if every majority of the old voters overlaps every
+/// majority of the new ones, which rules out a split brain. Otherwise the new id is a hash of the
+/// old id and the new voters, so that all servers with the same file agree on it.
 fn next_cluster(former: ClusterId, stored: &Stored, peers: &[StoredPeer]) -> ClusterId {
     let voters = peers.iter().filter(|peer| peer.is_voter);
     let voters: BTreeSet<RaftId> = voters.map(|peer| peer.id).collect();
