@@ -297,7 +297,7 @@ mod tests {
                 None,
                 "has a second document in line 2",
             ),
-            ("{hush: 1, hush: 2}", None, "has a key twice in line 1"),
+            ("{hush: 1, hush: 2}", None, "has a duplicate key in line 1"),
         ];
         for (text, context, wanted) in rows {
             assert_eq!(why(text, context), wanted, "{context:?}");

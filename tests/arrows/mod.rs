@@ -49,7 +49,7 @@ const MODULES: &[(&str, u8)] = &[
 const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("answer", 2),
     ("error", 1),
-    ("point", 2),
+    ("redaction", 2),
     ("grammar", 0),
     ("keys", 0),
     ("place", 3),

@@ -14,7 +14,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::Looking,
-        "looking: the sources of join addresses are being asked: 127.200.3.1",
+        "looking: looking up join addresses: 127.200.3.1",
     ),
     (
         Reason::WaitingForProposer,
@@ -26,7 +26,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::Joining,
-        "joining: cluster d229626d-9ccf-4c0a-9610-da8be08578d8 exists; waiting to be added to it; these of its servers do not answer: n1, n2",
+        "joining: cluster d229626d-9ccf-4c0a-9610-da8be08578d8 exists; waiting to be added to it; unresponsive servers: n1, n2",
     ),
     (
         Reason::Formed,
@@ -43,7 +43,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::DiscoveryGaps,
-        "discovery-gaps: the source was read in part, and that part listed no address: provider=aws tag_key=role tag_value=server",
+        "discovery-gaps: part of the lookup failed, and the rest returned no address: provider=aws tag_key=role tag_value=server",
     ),
     (
         Reason::OnlySelf,
@@ -51,15 +51,15 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::Misconfigured,
-        "source-misconfigured: the source cannot work as it is configured: provider=aws tag_key=role tag_value=server",
+        "source-misconfigured: the source is misconfigured: provider=aws tag_key=role tag_value=server",
     ),
     (
         Reason::Credentials,
-        "credentials: the source refuses the credentials, or there are none: provider=aws access_key_id=AKIDEXAMPLE endpoint=http://127.0.0.1:38465 region=eu-west-1 secret_access_key=**** tag_key=role tag_value=server",
+        "credentials: the credentials for the source are missing or were rejected: provider=aws access_key_id=AKIDEXAMPLE endpoint=http://127.0.0.1:38465 region=eu-west-1 secret_access_key=**** tag_key=role tag_value=server",
     ),
     (
         Reason::Throttled,
-        "throttled: the source asks to be called less often: provider=aws access_key_id=AKIDEXAMPLE endpoint=http://127.0.0.1:38465 region=eu-west-1 secret_access_key=**** tag_key=role tag_value=server",
+        "throttled: the source is rate limiting requests: provider=aws access_key_id=AKIDEXAMPLE endpoint=http://127.0.0.1:38465 region=eu-west-1 secret_access_key=**** tag_key=role tag_value=server",
     ),
     (
         Reason::DiscoveryTimeout,
@@ -87,11 +87,11 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::AmbiguousCluster,
-        "ambiguous-cluster: Member 'n1' at 127.169.12.1:8301 belongs to cluster 0c0dfa04-dbea-4c90-a280-8fb96c389da4, while 'n3' at 127.169.12.3:8301 is with members of cluster c5f3b611-0cde-4edf-b9c7-f3e708ec77c6; a blank agent between two clusters joins neither",
+        "ambiguous-cluster: Member 'n1' at 127.169.12.1:8301 belongs to cluster 0c0dfa04-dbea-4c90-a280-8fb96c389da4, while 'n3' at 127.169.12.3:8301 already knows members of cluster c5f3b611-0cde-4edf-b9c7-f3e708ec77c6; a new agent that finds two clusters joins neither",
     ),
     (
         Reason::NodeIdConflict,
-        "node-id-conflict: Member 'n2' has conflicting node ID '00000000-0000-0000-0000-0000000000aa' with this agent's ID (127.151.1.2:8301 and 127.151.1.3:8301); stop the agent at 127.151.1.2:8301 or give it another node id; besides, 2 of 3 servers are here: n1, n3",
+        "node-id-conflict: Member 'n2' has conflicting node ID '00000000-0000-0000-0000-0000000000aa' with this agent's ID (127.151.1.2:8301 and 127.151.1.3:8301); stop the agent at 127.151.1.2:8301 or give it another node id; also, 2 of 3 servers are here: n1, n3",
     ),
     (
         Reason::NameConflict,
@@ -107,7 +107,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::WaitingUnknownPeers,
-        "waiting-unknown-peers: these may be in a cluster and give no answer: addresses 127.210.59.2:8301, 127.210.59.4:8301",
+        "waiting-unknown-peers: no answer from peers that may already be in a cluster: addresses 127.210.59.2:8301, 127.210.59.4:8301",
     ),
     (
         Reason::PortUnreached,
@@ -115,11 +115,11 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::ExpectMismatch,
-        "expect-mismatch: this server says bootstrap_expect = 3, n3 says bootstrap_expect = 5",
+        "expect-mismatch: this server has bootstrap_expect = 3, n3 has bootstrap_expect = 5",
     ),
     (
         Reason::FoundNotAsked,
-        "found-not-asked: this server was given no bootstrap_expect; it waits to be adopted by a cluster",
+        "found-not-asked: this server has no bootstrap_expect and is waiting for a cluster to add it",
     ),
     (
         Reason::FoundingBlocked,
@@ -127,7 +127,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::LedgerLost,
-        "ledger-lost: the data directory holds raft data but no record of its cluster; restore it whole, or start with an empty one",
+        "ledger-lost: the data directory holds raft data but no record of its cluster; restore it completely, or start with an empty one",
     ),
     (
         Reason::QuorumLost,
@@ -139,7 +139,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::NoServers,
-        "no-servers: this client knows no server that is alive; it knows of n1 (192.0.2.1:8300, failed)",
+        "no-servers: this client knows no server that is alive; known servers: n1 (192.0.2.1:8300, failed)",
     ),
     (
         Reason::ServersSilent,
@@ -147,6 +147,6 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::Removed,
-        "removed: an operator took this server (raft id 5f1c8a0be4d27793) out of cluster 7a487860-9ff5-4255-8b01-e753deb76ef5 at 2026-01-02T03:04:05.678Z, through n1 (raft index 57); it does not come back with this data: move the data directory /var/lib/quorate away and start it again, and it joins as a new server",
+        "removed: an operator removed this server (raft id 5f1c8a0be4d27793) from cluster 7a487860-9ff5-4255-8b01-e753deb76ef5 at 2026-01-02T03:04:05.678Z, through n1 (raft index 57); it cannot rejoin with this data: move the data directory /var/lib/quorate away and start it again, and it joins as a new server",
     ),
 ];

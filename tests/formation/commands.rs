@@ -102,7 +102,7 @@ async fn a_semaphore_admits_its_limit_and_a_stopped_holder_frees_its_place() {
     let (first, mut second) = (hold(&agent, "-n=2").await, hold(&agent, "-n=2").await);
     for (limit, why) in [
         (2, "timeout"),
-        (3, "has the limit 2"),
+        (3, "has a limit of 2"),
         (1, "another kind of key"),
     ] {
         let refused = run(&agent, &format!("lock -n={limit} -try=1ms job true")).await;

@@ -130,7 +130,7 @@ async fn a_voter_that_is_wiped_between_two_writes_takes_none_of_them_back() {
         server.restart();
     }
     let line = founding(&servers[2], "quorum-lost").await;
-    let told = "n1 (does not answer), n2 (is back with another disk)";
+    let told = "n1 (does not answer), n2 (restarted with a different data directory)";
     assert!(line.contains(told), "{line}");
     cluster.never_left_by(&servers[1]).await;
     assert_eq!(servers[2].leader().await, "");
@@ -157,7 +157,7 @@ async fn a_wiped_majority_votes_no_old_log_away() {
     let lost = founding(&servers[2], "quorum-lost");
     let (written, line) = futures_util::future::join(write, lost).await;
     assert_eq!(written, Some(500));
-    let told = "n1 (is back with another disk), n2 (is back with another disk)";
+    let told = "n1 (restarted with a different data directory), n2 (restarted with a different data directory)";
     assert!(line.contains(told), "{line}");
     for wiped in &servers[..2] {
         cluster.never_left_by(wiped).await;

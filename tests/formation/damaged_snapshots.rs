@@ -53,7 +53,7 @@ async fn a_flipped_bit_in_the_newest_snapshot_is_refused_where_the_log_does_not_
         assert_eq!(server.ended().await, Some(1), "byte {at}");
         let line = server.logged("no snapshot in").await;
         assert!(line.contains(newest.to_str().unwrap()), "{line}");
-        assert!(line.contains("bring a snapshot back"), "{line}");
+        assert!(line.contains("restore the snapshot file"), "{line}");
         assert!(!server.log_text().contains("cluster leadership acquired"));
         assert!(newest.exists(), "the file is left for whoever can mend it");
         fs::write(&newest, &good).unwrap();
@@ -82,7 +82,7 @@ async fn a_flipped_bit_in_a_snapshot_that_the_log_makes_up_for_is_told_and_nothi
             let log = server.log_text();
             let mut lines = log
                 .lines()
-                .filter(|line| line.contains("snapshot not readable"));
+                .filter(|line| line.contains("failed to read snapshot"));
             let line = lines.find(|line| line.contains(file.to_str().unwrap()));
             assert!(line.unwrap().contains("checksum does not match"), "{log}");
             assert!(file.with_extension("damaged").exists());

@@ -108,7 +108,10 @@ async fn too_few_a_gap_and_a_failure_have_codes_of_their_own() {
     let few = discover(&["-at-least=4", &lists.string("two")]).await;
     assert_eq!(few.code, Some(2), "{few:?}");
     assert_eq!(few.stdout.lines().count(), 3);
-    assert_eq!(few.stderr, "too few: 3 found, at least 4 asked for\n");
+    assert_eq!(
+        few.stderr,
+        "too few addresses: 3 found, at least 4 required\n"
+    );
     let enough = discover(&["-at-least=3", &lists.string("two")]).await;
     assert_eq!(enough.code, Some(0), "{enough:?}");
 

@@ -91,7 +91,7 @@ async fn a_bad_key_changes_nothing(world: &World, agent: &Agent) {
         for text in [
             "n1.hcl:2:19: encrypt_accept = ",
             "hidden",
-            "is a key of 9 bytes",
+            "is 9 bytes long",
         ] {
             assert!(said.contains(text), "{said}");
         }

@@ -29,11 +29,13 @@ async fn an_agent_says_so_when_nobody_reaches_the_address_that_it_advertises() {
     server.led().await;
     let nobodys = format!("-advertise={}", world.addr(99));
     let client = world.agent(2, &[&world.list([1])[0], &nobodys]);
-    let line = client.logged("no datagrams of other members arrive").await;
+    let line = client
+        .logged("no UDP packets received from other members")
+        .await;
     assert!(line.contains(&format!("{}:8301", world.addr(99))), "{line}");
     assert!(line.contains("advertise_addr"), "{line}");
     assert!(
-        !server.log_text().contains("datagrams of other members"),
+        !server.log_text().contains("no UDP packets received"),
         "{}",
         server.log_text()
     );

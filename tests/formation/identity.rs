@@ -248,7 +248,7 @@ async fn a_configured_node_id_of_a_live_agent_is_told_as_such_and_not_as_a_copie
         assert_eq!(second.ended().await, Some(1));
         let line = second.logged("agent failed").await;
         assert!(line.contains("node-id-conflict"), "{line}");
-        assert!(line.contains("take node_id (-node-id) out"), "{line}");
+        assert!(line.contains("remove node_id (-node-id) from"), "{line}");
         assert!(!line.contains("directory"), "{line}");
     }
 }

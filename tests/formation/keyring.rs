@@ -45,7 +45,7 @@ async fn a_rotated_key_survives_restarts_and_reloads_until_the_configuration_cha
     for (args, text) in [
         (["-use", NEW], "n1: Requested key is not in the keyring"),
         (["-remove", OLD], "2/2 nodes reported failure"),
-        (["-install", "c2hvcnQ="], "a key of 5 bytes"),
+        (["-install", "c2hvcnQ="], "is 5 bytes long"),
     ] {
         let printed = keyring(&client, &args, 1).await;
         assert!(

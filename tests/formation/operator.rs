@@ -225,16 +225,16 @@ async fn servers_that_are_bound_to_the_lost_found_a_cluster_once_told_to_abandon
     // A server without a promise has nothing to end.
     let said = operate(&servers[2], &["bootstrap", "abandon"]).await;
     assert_eq!(said.code, Some(1), "{said:?}");
-    let told = "this server takes part in no unfinished bootstrap";
+    let told = "no bootstrap is in progress on this server";
     assert!(said.stderr.contains(told), "{said:?}");
 
     // The other server with the promise hears of it, and is released.
     let said = operate(&servers[1], &["bootstrap", "abandon"]).await;
     assert_eq!(said.code, Some(0), "{said:?}");
-    assert!(said.stdout.contains("starts again"), "{said:?}");
+    assert!(said.stdout.contains("is restarting"), "{said:?}");
     assert!(said.stdout.contains(&lost.to_string()), "{said:?}");
     assert!(
-        said.stdout.contains("still says founding-blocked"),
+        said.stdout.contains("still reports founding-blocked"),
         "{said:?}"
     );
     for server in &servers {

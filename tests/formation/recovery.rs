@@ -116,7 +116,7 @@ async fn drilled(world: &World, last: &mut Agent, old_id: &str) -> String {
         assert!(plan.contains(said), "{said}:\n{plan}");
     }
     let done = recovered(&here, "--apply").await;
-    let told = plan.lines().find(|line| line.contains("a copy of"));
+    let told = plan.lines().find(|line| line.contains("back up the"));
     let copy_in = told.unwrap().rsplit_once(" in ").unwrap().1;
     assert!(done.contains(copy_in), "{copy_in}: {done}");
     let kept = Path::new(copy_in).join("founding.record");

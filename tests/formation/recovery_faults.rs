@@ -110,7 +110,7 @@ async fn an_apply_that_fails_anywhere_says_what_is_there_and_either_way_on_finis
         if let Some((_, backup)) = said
             .stderr
             .trim()
-            .rsplit_once("what was there before is in ")
+            .rsplit_once("the previous data is backed up in ")
         {
             is_as_it_was(&origin, Path::new(backup));
         }

@@ -46,7 +46,7 @@ async fn a_server_that_was_removed_while_it_was_down_stops_and_with_a_new_disk_i
     servers[2].restart();
     assert_eq!(servers[2].ended().await, Some(1));
     let line = servers[2]
-        .logged("removed: an operator took this server")
+        .logged("removed: an operator removed this server")
         .await;
     for part in ["through n1", &cluster, "move the data directory", "data-3"] {
         assert!(line.contains(part), "{part}: {line}");
@@ -88,7 +88,7 @@ async fn a_server_that_is_removed_while_it_is_there_stops_too() {
     take_out(&world, n, &servers[0]).await;
     let mut out = servers.remove(usize::from(n) - 1);
     assert_eq!(out.ended().await, Some(1));
-    out.logged("removed: an operator took this server").await;
+    out.logged("removed: an operator removed this server").await;
     for server in &servers {
         eventually("two members", || async {
             (server.members(1).await.len() == 2).then_some(())

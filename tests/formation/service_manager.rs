@@ -179,7 +179,7 @@ async fn a_hangup_takes_what_can_be_taken_and_names_what_needs_a_restart() {
     settings("LOUD", "c", "");
     server.signal("HUP").await;
     let line = server
-        .logged("settings not reloaded, the old ones stay")
+        .logged("settings not reloaded, keeping the previous settings")
         .await;
     assert!(
         line.contains("agent.hcl") && line.contains("LOUD"),
@@ -286,7 +286,7 @@ async fn a_server_that_is_taken_out_says_so_to_its_manager_its_probes_and_its_lo
     assert_eq!(probed, Some(503), "{}", servers[out].log_text());
     println!("gone after {:?}", begin.elapsed());
     assert_eq!(servers[out].ended().await, Some(1));
-    let verdict = "removed: an operator took this server";
+    let verdict = "removed: an operator removed this server";
     let status = format!("STATUS={verdict}");
     eventually(
         "it told while it still answered, and as it stopped",

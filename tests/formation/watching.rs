@@ -123,7 +123,7 @@ async fn a_watch_through_a_pipe_prints_a_line_per_change() {
     let (code, said) = watch.ended().await;
     assert_eq!(code, Some(1));
     assert!(said.starts_with("Error querying agent: Get "), "{said}");
-    assert!(said.ends_with("with that the watch ends\n"), "{said}");
+    assert!(said.ends_with("stopping the watch\n"), "{said}");
 }
 
 #[tokio::test]
@@ -244,8 +244,8 @@ async fn a_leave_says_its_stages() {
     let stages = [
         "handing leadership over",
         "leadership handed over",
-        "telling the others",
-        "gone from the gossip",
+        "notifying the other members",
+        "left the gossip pool",
         "waiting to be removed as voter",
         "removed as voter",
     ];
@@ -292,7 +292,7 @@ async fn a_server_whose_leave_would_break_the_quorum_refuses_unless_forced() {
     let refused = asked(&leaving, &["leave"]).await;
     assert_eq!((refused.code, refused.stdout.as_str()), (Some(1), ""));
     let text = "Error leaving: Unexpected response code: 500 (leaving would break the quorum: the \
-                voters left would be n1 (alive), n3 (missing), of which 2 must be alive; ";
+                remaining voters would be n1 (alive), n3 (missing), of which 2 must be alive; ";
     assert!(refused.stderr.starts_with(text), "{}", refused.stderr);
     assert!(
         refused.stderr.contains("`quorate leave -force`"),

@@ -84,7 +84,7 @@ async fn a_mistake_has_a_caret_under_its_character() {
         ),
         (
             "日本=é secret_key=abc4=",
-            "Error in the string: character 21: unexpected `=` behind `secret_key`; a value with \
+            "Error in the string: character 21: unexpected `=` after `secret_key`; a value with \
              `=` needs double quotes\n  日本=**** secret_key=****=\n                           ^\n",
         ),
         (
@@ -112,7 +112,7 @@ async fn check_says_how_a_string_is_understood_or_where_it_is_wrong() {
         ),
         (
             "provider=statik addrs=a",
-            "unknown provider `statik`; is `static` meant?\n  provider=statik addrs=****\n\
+            "unknown provider `statik`; did you mean `static`?\n  provider=statik addrs=****\n\
              \x20          ^\n",
         ),
         ("provider=static", "static needs the key `addrs`\n"),
@@ -152,7 +152,7 @@ async fn help_for_each_provider_comes_from_its_tables() {
     let ran = run_alone(&["discover", "-help-provider", "statik"]).await;
     assert_eq!(
         ran,
-        failed("unknown provider `statik`; is `static` meant?\n")
+        failed("unknown provider `statik`; did you mean `static`?\n")
     );
 }
 

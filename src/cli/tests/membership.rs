@@ -176,7 +176,7 @@ async fn an_agent_that_is_not_there_is_named() {
     let addr = served.addr;
     let text = format!(
         "Error retrieving members: Get \"http://{addr}/v1/agent/members?segment=_all\": dial tcp \
-         {addr}: connect: connection refused; no agent's API is there: name that of a running agent \
+         {addr}: connect: connection refused; check that the agent is running, or set its address \
          with -http-addr or CONSUL_HTTP_ADDR\n"
     );
     assert_eq!(run(&served, &["members"]).await, failed(&text));

@@ -67,7 +67,7 @@ that still reports founding-blocked
     assert_eq!(run(&served, &abandon).await, done(text));
     assert_eq!(served.node.calls(), ["abandon"]);
 
-    let why = "there is nothing to abandon: this server takes part in no unfinished bootstrap";
+    let why = "there is nothing to abandon: no bootstrap is in progress on this server";
     served.node.fail(NodeError::Failed(why.to_owned()));
     let text = format!("Error abandoning the bootstrap: Unexpected response code: 500 ({why})\n");
     assert_eq!(run(&served, &abandon).await, failed(&text));

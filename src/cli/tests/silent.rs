@@ -39,8 +39,11 @@ async fn an_agent_that_hangs_ends_each_command_with_its_address_and_what_to_do()
         let said = said.unwrap_or(&ran.stderr);
         assert_eq!(said.lines().count(), 1, "{args:?}: {ran:?}");
         let what =
-            format!(": the agent at {addr} takes connections and has answered nothing for 12 s");
+            format!(": the agent at {addr} accepts connections but has not responded for 12 s");
         assert!(said.contains(&what), "{args:?}: {ran:?}");
-        assert!(said.contains("see whether its process hangs"), "{args:?}");
+        assert!(
+            said.contains("check whether its process is hung"),
+            "{args:?}"
+        );
     }
 }

@@ -13,9 +13,9 @@ async fn an_agent_that_waits_is_told_with_all_that_helps_and_code_2() {
     let text = "\
 waiting-for-servers: 1 of 3 servers are here: s1
   since    12.3 s (2025-01-02T03:04:05.678Z)
-  meaning  fewer servers are here than `bootstrap_expect` asks for
+  meaning  fewer servers were found than `bootstrap_expect` requires
   missing  2 more servers
-  to do    Start the servers that are missing, and let each find one of these.
+  to do    Start the missing servers, and join each to one of the listed servers.
   source   192.0.2.2: waiting, attempt 3, next in 0.2 s; last: gossip-key-mismatch 1.5 s ago: \
          gossip key mismatch
 ";

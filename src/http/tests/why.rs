@@ -18,8 +18,8 @@ async fn the_reason_comes_with_who_is_missing_since_when_and_how_each_source_doe
     let expected = json!({
         "Code": "waiting-for-servers",
         "Line": "1 of 3 servers are here: s1",
-        "Meaning": "fewer servers are here than `bootstrap_expect` asks for",
-        "Advice": "Start the servers that are missing, and let each find one of these.",
+        "Meaning": "fewer servers were found than `bootstrap_expect` requires",
+        "Advice": "Start the missing servers, and join each to one of the listed servers.",
         "Missing": ["2 more servers"],
         "Since": "2025-01-02T03:04:05.678Z",
         "SinceSeconds": 12.345,

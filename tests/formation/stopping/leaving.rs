@@ -105,7 +105,7 @@ async fn a_leave_does_not_count_on_a_voter_that_hangs_though_gossip_sees_it() {
     others[0].signal("STOP").await;
     let (status, said) = others[1].put("/v1/agent/leave", "").await;
     assert_eq!(status, 500, "{said}");
-    let told = "leaving would break the quorum: the voters left would be ";
+    let told = "leaving would break the quorum: the remaining voters would be ";
     assert!(
         said.starts_with(told) && said.contains("(missing)"),
         "{said}"

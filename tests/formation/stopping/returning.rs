@@ -126,8 +126,8 @@ async fn a_server_that_was_away_for_too_long_says_so_and_ends() {
         .await;
     assert!(line.contains("server_rejoin_age_max (168h0m0s)"), "{line}");
     assert!(line.contains("192 hours ago"), "{line}");
-    let keep = line.find("raise the setting if the other servers were off as well");
-    let remove = line.find("only if the others run and serve, remove that directory");
+    let keep = line.find("raise the setting if the other servers were offline too");
+    let remove = line.find("only if the others are running and healthy, remove that directory");
     assert!(keep.is_some() && keep < remove, "{line}");
     let flags = ["-server", "-hcl=server_rejoin_age_max = \"200h\""];
     let server = world.agent(3, &flags);

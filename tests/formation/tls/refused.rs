@@ -90,7 +90,7 @@ async fn no_certificate_one_of_another_ca_and_a_clients_for_a_server_are_refused
     );
     stays_out(&mut foreign, &servers, here, there).await;
     let mut disguised = server(&world, 7, &[&a_clients]);
-    let there = "it has to be for server.dc1.consul, and is for client.dc1.consul";
+    let there = "it must be valid for server.dc1.consul, but is for client.dc1.consul";
     stays_out(&mut disguised, &servers, "it has the wrong name", there).await;
 
     for server in &servers {

@@ -114,7 +114,7 @@ async fn a_ca_is_replaced_by_reloads_without_a_failed_write_and_a_bad_file_chang
     assert!(body.contains("bad.pem has no certificate"), "{body}");
     cluster.servers[0].signal("HUP").await;
     let line = cluster.servers[0]
-        .logged("settings not reloaded, the old ones stay")
+        .logged("settings not reloaded, keeping the previous settings")
         .await;
     assert!(line.contains("bad.pem has no certificate"), "{line}");
 

@@ -62,7 +62,7 @@ async fn clients_whose_server_died_name_it_with_its_address() {
     }
     server.kill().await;
     let fault = Instant::now();
-    let dead = format!("it knows of n1 ({}:8300, failed)", world.addr(1));
+    let dead = format!("known servers: n1 ({}:8300, failed)", world.addr(1));
     for said in all_miss(fault, "no-servers", Some(&["n1"]), &[&pair[0], &pair[1]]).await {
         let line = said["Line"].as_str().unwrap();
         assert!(line.ends_with(&dead), "{line}");

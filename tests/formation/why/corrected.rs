@@ -87,7 +87,7 @@ async fn a_wrong_number_is_mended_in_one_config_and_the_others_found_without_a_r
     let fault = listening(&[&first, &second, &third]).await;
     for said in all_say(fault, "expect-mismatch", &[&first, &second]).await {
         let line = said["Line"].as_str().unwrap();
-        assert!(line.contains("n3 says bootstrap_expect = 5"), "{line}");
+        assert!(line.contains("n3 has bootstrap_expect = 5"), "{line}");
     }
     config(&world, 3, 3, RIGHT);
     third.kill().await;

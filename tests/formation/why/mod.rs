@@ -213,7 +213,7 @@ async fn servers_that_disagree_about_their_number_say_who_says_what() {
     let said = all_say(fault, "expect-mismatch", &all).await;
     assert_eq!(
         said[0]["Line"],
-        "this server says bootstrap_expect = 3, n3 says bootstrap_expect = 5"
+        "this server has bootstrap_expect = 3, n3 has bootstrap_expect = 5"
     );
 }
 

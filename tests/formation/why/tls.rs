@@ -59,7 +59,7 @@ async fn a_certificate_for_another_name_is_named_on_both_sides() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let agents = four(&world, &pki, "client", Vec::new());
-    let there = "it has to be for server.dc1.consul, and is for client.dc1.consul";
+    let there = "it must be valid for server.dc1.consul, but is for client.dc1.consul";
     both_sides_say(&agents, "it has the wrong name", there).await;
 }
 
@@ -69,7 +69,7 @@ async fn a_clock_that_puts_certificates_out_of_date_is_named_on_both_sides() {
     let pki = Pki::new(&world, "pki");
     let clock = Clock::new(&world);
     let agents = four(&world, &pki, "server", clock.env(LATER_S));
-    let here = "it has expired; renew it, or set the clock";
-    let there = "by the other agent's clock; renew it, or set the clock";
+    let here = "it has expired; renew it, or correct the clock";
+    let there = "by the other agent's clock; renew it, or correct the clock";
     both_sides_say(&agents, here, there).await;
 }
