@@ -57,7 +57,7 @@ pub(crate) struct DetailedWhyJson {
     founding: Option<FoundingJson>,
 }
 
-/// A join source's status and the addresses that it returned.
+/// The status of one `retry_join` entry, including the addresses that it resolved to.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct DetailedSourceJson {
@@ -92,8 +92,8 @@ pub struct SourceJson {
     pub source: String,
     /// The join source's current activity: `resolving`, `joining`, `waiting`, `resting` or `ended`.
     pub doing: String,
-    /// The number of join attempts in the current search for peers; 0 while the join source is idle
-    /// (`resting`).
+    /// The number of join attempts since the agent last started looking for peers. It is 0 while
+    /// `doing` is `resting`.
     pub attempt: u32,
     /// For how many seconds the current attempt has lasted; null if there is none.
     pub busy_seconds: Option<f64>,
@@ -115,9 +115,11 @@ pub struct SourceJson {
 pub struct FoundJson {
     /// How many addresses the join source listed, including this agent's own.
     pub count: usize,
-    /// Whether the lookup succeeded for every part of the join source, such as every region.
+    /// Whether the whole lookup succeeded. For example, this is false if one of several cloud
+    /// regions could not be queried.
     pub complete: bool,
-    /// Up to 8 parts of the join source, such as cloud regions, whose lookup failed.
+    /// The failed parts of the lookup, such as cloud regions that could not be queried. At most 8
+    /// are listed.
     pub gaps: Vec<GapJson>,
     /// The addresses, at most 50.
     pub addresses: Vec<String>,
@@ -125,7 +127,7 @@ pub struct FoundJson {
     pub seconds_ago: f64,
 }
 
-/// A part of a join source, such as one cloud region, whose lookup failed.
+/// A failed part of an address lookup, such as one cloud region that could not be queried.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GapJson {
@@ -195,8 +197,9 @@ impl DetailedWhyJson {
         }
     }
 
-    /// Hashes the report without its elapsed times and countdowns, so that a client blocking on
-    /// `?hash` wakes only for a real change.
+    /// Hashes the report for blocking requests, which wait until the hash differs from `?hash`.
+    /// Elapsed times and countdowns are left out, so that the passing of time alone wakes no
+    /// client.
     pub(super) fn content_hash(&self) -> String {
         let mut ageless = self.clone();
         ageless.since_seconds = 0.0;

@@ -1,4 +1,5 @@
-//! The actions that the retry-join engine asks its driver (the caller that does the I/O) to take.
+//! The actions that the retry-join state machine returns. It does no I/O itself, so its caller (the
+//! driver) performs them.
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ pub type Actions = Vec<Action>;
 /// An action for the driver to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Look up a join source's addresses within a deadline, and report
-    /// [`Resolved`](super::Event::Resolved). Earlier work for the same source may be dropped.
+    /// Look up the addresses of a `retry_join` entry, with a timeout. Report the result as
+    /// [`Resolved`](super::Event::Resolved). The caller may cancel any earlier work for this entry.
     Resolve {
         /// The source.
         source: SourceId,
@@ -29,8 +30,9 @@ pub enum Action {
         token: Token,
         /// The addresses to try, in the source's order. Not empty, and without duplicates.
         addresses: Vec<Address>,
-        /// Skip addresses of live members and count them as reached. Set only while the cluster is
-        /// healthy; otherwise the member list may be wrong, so every address is tried.
+        /// If true, do not contact addresses that belong to live members, but report them as
+        /// reached. This is true only while the cluster is healthy, because the member list may be
+        /// wrong at other times.
         spare_members: bool,
     },
     /// Report [`Woke`](super::Event::Woke) after a delay chosen uniformly at random from `window`.
@@ -46,12 +48,15 @@ pub enum Action {
     GiveUp(Outcome),
 }
 
-/// A correlation id, which matches an event to the action that caused it. Each attempt to join
-/// through a source has its own token, and the backoff after the attempt reuses it. Each timer for
-/// the periodic refresh also has its own.
+/// A correlation id, which matches an event to the action that caused it.
 ///
-/// The engine awaits at most one token per source and one for the refresh. It ignores events with
-/// any other token or of an unexpected kind, so the driver never needs to cancel anything.
+/// Each join attempt gets a new token, which also covers the backoff after that attempt. An agent
+/// that has joined repeats its lookups on a refresh timer. That timer gets a new token each time it
+/// is set.
+///
+/// The state machine awaits at most one token per `retry_join` entry, plus one for the timer. It
+/// ignores an event whose token or kind it does not expect. The caller therefore never needs to
+/// cancel an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Token {
     /// The source; `None` for the periodic refresh.
@@ -61,12 +66,13 @@ pub struct Token {
 }
 
 impl Token {
-    /// The join source that the token belongs to; `None` for the periodic refresh.
+    /// Returns the `retry_join` entry that this token belongs to. Returns `None` if the token
+    /// belongs to the timer that periodically repeats the lookups.
     pub const fn source(self) -> Option<SourceId> {
         self.source
     }
 
-    /// The token with the next sequence number, for the same join source or the refresh timer.
+    /// Returns a copy of this token with the next sequence number.
     #[must_use]
     pub(super) const fn next(self) -> Self {
         Self {
@@ -131,10 +137,12 @@ pub enum Notice {
 /// What triggered a new round of lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
-    /// The idle engine's periodic refresh is due. It queries the cheap join sources, such as DNS
-    /// names. Sources that call an API take turns, one per refresh.
+    /// The agent has joined, and it is time for its periodic lookups. Cheap `retry_join` entries,
+    /// such as DNS names, are looked up together. Of the entries that call an API, only one is
+    /// looked up each time.
     Refresh,
-    /// A join source's content, such as its file, changed. Only that source is queried.
+    /// The data behind one `retry_join` entry changed, for example because an address file was
+    /// edited. Only that entry is looked up.
     Changed(SourceId),
     /// No leader has been known for ten seconds.
     LeaderLost,
@@ -153,7 +161,8 @@ pub enum Outcome {
     Told,
     /// The agent never joined, and every join source is out of attempts or misconfigured.
     Exhausted,
-    /// A join source of `Kind::Once`, which must succeed on its first attempt, failed.
+    /// The first attempt to join through a `Kind::Once` source failed. Such a source is not
+    /// retried.
     OnceFailed {
         /// The source.
         source: SourceId,

@@ -1,4 +1,5 @@
-//! Backoff times, as ranges from which the driver picks at random.
+//! Computes the delays between join attempts. Each delay is returned as a range, and the caller
+//! picks a random duration from it.
 //!
 //! Uses "full jitter": the delay ranges from zero to a cap that doubles with each attempt. This
 //! spreads out agents that failed together and needs the fewest requests (M. Brooker, "Exponential
@@ -17,13 +18,17 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 /// the bootstrap itself.
 const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// Maximum number of fast retries (lookups repeated quickly while waiting to bootstrap) per join
-/// source. Together they last about five minutes, longer than a cluster's machines take to start.
-/// After that, the normal backoff limits the API calls.
+/// Maximum number of fast retries per `retry_join` entry.
+///
+/// Before the cluster is bootstrapped, a server repeats its lookups every few seconds instead of
+/// backing off. This many retries last about five minutes, which is longer than a cluster's
+/// machines take to start. After that, the normal backoff applies, to limit API calls.
 pub(super) const FAST_RETRIES_MAX: u32 = 200;
 
-/// The delay range for a fast retry: a server that is waiting to bootstrap soon repeats a
-/// successful lookup, because more servers may have appeared.
+/// Returns the normal backoff range, capped at `FAST_RETRY_DELAY`.
+///
+/// Until the cluster is bootstrapped, a server uses this shorter delay between successful lookups,
+/// because more servers may appear at any moment.
 pub(super) fn fast_retry(policy: &Policy, attempt: u32) -> Window {
     let window = after_attempt(policy, attempt, Retry::Soon);
     Window {
@@ -48,9 +53,11 @@ pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Wind
     }
 }
 
-/// Like [`after_attempt`], for when `retry_max` limits the attempts. Jitter shortens the delays, so
-/// the agent would give up sooner than configured. It is therefore turned off once the backoff
-/// reaches `policy.interval`. By then, the earlier attempts have spread the agents out.
+/// Returns the backoff range to use while `retry_max` limits the number of attempts.
+///
+/// This is like [`after_attempt`], but has no jitter once the backoff reaches `policy.interval`.
+/// Jitter shortens the delays, so the agent would run out of attempts sooner than configured. The
+/// jitter of the earlier attempts has already spread the agents out.
 pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let window = after_attempt(policy, attempt, retry);
     let is_grown = window.to.saturating_sub(window.from) >= policy.interval;
@@ -67,9 +74,10 @@ pub(super) fn quick_attempts(interval: Duration) -> u32 {
     u32::try_from(quick).unwrap_or(u32::MAX)
 }
 
-/// The range of the delay between refreshes, the periodic lookups of an agent that has joined. The
-/// minimum is the refresh interval, which limits API calls. Up to 40% jitter is added, so that
-/// agents started together drift apart within a few rounds.
+/// Returns the delay range between the periodic lookups that an agent makes after joining.
+///
+/// The delay is at least `policy.refresh`, to limit API calls. Jitter adds up to 40%, so that
+/// agents with the same start time soon drift apart.
 pub(super) fn refresh(policy: &Policy) -> Window {
     let fifth = policy.refresh.checked_div(5).unwrap_or_default();
     Window {
@@ -78,9 +86,11 @@ pub(super) fn refresh(policy: &Policy) -> Window {
     }
 }
 
-/// How many periodic refreshes a join source can skip if its lookup result has the TTL `fresh_for`.
-/// Refreshes are at least [`Policy::refresh`] apart, so the engine can count them instead of
-/// reading a clock.
+/// Converts the TTL of a lookup result into the number of periodic lookups to skip.
+///
+/// The retry-join state machine has no clock. But periodic lookups are at least [`Policy::refresh`]
+/// apart, so counting them shows when the TTL must have expired. For example, with a 5 minute
+/// interval, a 12 minute TTL skips two lookups.
 pub(super) fn refreshes_within(policy: &Policy, fresh_for: Duration) -> u32 {
     let Some(last) = fresh_for.checked_sub(Duration::from_nanos(1)) else {
         return 0;

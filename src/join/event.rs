@@ -6,8 +6,10 @@ use crate::types::Address;
 
 use super::{Reason, SourceId, Token};
 
-/// An input to the engine. The result of an action carries that action's token, so late and
-/// duplicate results can be ignored.
+/// An input to the retry-join state machine.
+///
+/// An event that reports an action's result repeats that action's `Token`. The state machine uses
+/// the token to ignore late and duplicate results.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
     /// The agent has started. Only the first `Started` event has an effect.
@@ -28,8 +30,8 @@ pub enum Event {
         /// The addresses that were tried and turned out to be this agent's own.
         own: Vec<Address>,
     },
-    /// A [`Join`](super::Action::Join) failed: either no connection attempt completed, or all
-    /// failed for a reason that the driver can name.
+    /// A [`Join`](super::Action::Join) failed. Either none of the connection attempts finished, or
+    /// they all failed and the caller knows why.
     JoinFailed {
         /// The correlation id of the action that produced this result.
         token: Token,
@@ -42,7 +44,8 @@ pub enum Event {
     LeaderKnown,
     /// No leader has been known for ten seconds.
     LeaderLost,
-    /// Gossip sees another member alive, whichever side started the join.
+    /// Gossip reports another live member. Either this agent joined that member, or that member
+    /// joined this agent.
     Met,
     /// Gossip sees no other member alive any more.
     Isolated,
@@ -63,10 +66,10 @@ pub enum Event {
 pub struct Found {
     /// The addresses to try, each with a port. Addresses known to be this agent's own are left out.
     pub addresses: Vec<Address>,
-    /// The result also contained an address of this agent, which the driver removed.
+    /// Whether the lookup also returned this agent's own address, which is left out of `addresses`.
     pub has_own: bool,
-    /// No part of the lookup failed. The addresses of a partial result are still tried, but the
-    /// bootstrap does not assume that they include all servers.
+    /// Whether the whole lookup succeeded. If only a part did, the agent still tries to join
+    /// `addresses`. However, the cluster bootstrap then assumes that more servers may exist.
     pub complete: bool,
     /// The result's TTL, if any. A healthy agent does not query the source again before it expires.
     pub fresh_for: Option<Duration>,
@@ -88,8 +91,9 @@ pub enum Retry {
     Never,
     /// Retry after a backoff.
     Backoff,
-    /// The join source works, and may list more addresses in a moment. Retry after a backoff, or
-    /// sooner if this server is waiting to bootstrap ([`Policy::founds`](super::Policy::founds)).
+    /// The lookup itself works, and may return more addresses in a moment. Retry after a backoff.
+    /// Servers shorten that backoff until the cluster is bootstrapped
+    /// ([`Policy::founds`](super::Policy::founds)).
     Soon,
     /// Retry after this delay, which the discovery provider requested, plus a backoff.
     After(Duration),

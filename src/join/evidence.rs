@@ -16,23 +16,26 @@ use super::{Found, SourceId};
 pub struct Evidence {
     /// The source.
     pub source: SourceId,
-    /// Whether the join source has ever returned a result in which no part of the lookup failed.
+    /// Whether at least one lookup of this `retry_join` entry has fully succeeded.
     pub is_complete: bool,
-    /// The addresses in the source's last complete result, plus those in its last partial result if
-    /// that is newer. Excludes this agent's own addresses.
+    /// The addresses from the last fully successful lookup. If later lookups succeeded only in
+    /// part, the addresses from the newest of them are added. This agent's own addresses are
+    /// excluded.
     pub listed: BTreeSet<Address>,
-    /// The addresses in `listed` at which another agent was joined, even through another source.
+    /// The subset of `listed` that this agent has joined. An address also counts if it was joined
+    /// through a different `retry_join` entry.
     pub reached: BTreeSet<Address>,
 }
 
-/// A join source's latest complete lookup result, and any newer result of a partly failed lookup.
+/// The addresses that one `retry_join` entry resolved to. If a lookup partly fails, its result is
+/// stored next to the last complete result instead of replacing it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
     /// The addresses of the latest partial result, if it is newer than `complete`.
     partial: BTreeSet<Address>,
-    /// Whether the last lookup listed this agent. That may be discovered only by trying to join one
-    /// of the listed addresses.
+    /// Whether the last lookup returned this agent's own address. Sometimes the agent finds this
+    /// out only when it tries to join an address and reaches itself.
     has_own: bool,
 }
 
@@ -73,7 +76,8 @@ impl Listing {
     }
 }
 
-/// Which addresses led to another agent and which to this agent itself, across all join sources.
+/// Records who answered at each joined address: another agent (`reached`) or this agent itself
+/// (`own`). All `retry_join` entries share this record.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Contacts {
     reached: BTreeSet<Address>,

@@ -20,9 +20,11 @@ pub struct Policy {
     /// The retry limit. N allows N + 1 attempts per join source, as in Consul. `None`, the default,
     /// is unlimited (0 in Consul). The limit applies only until the agent first joins.
     pub retry_max: Option<NonZeroU32>,
-    /// Whether this agent is a server waiting to bootstrap a cluster with others. Until it knows a
-    /// leader, such a server repeats a successful lookup within 3 s, up to 200 times. Default
+    /// Whether this agent is a server that needs other servers to bootstrap a cluster. Default
     /// false.
+    ///
+    /// If true, the delay after a successful lookup is at most 3 s, so that new servers are found
+    /// quickly. This ends after 200 such retries, or once a leader is known.
     pub founds: bool,
     /// The minimum time between discovery API calls while the cluster is healthy. Default 5 min.
     pub refresh: Duration,
@@ -42,9 +44,9 @@ impl Default for Policy {
 impl Policy {
     /// The policy for `retry_interval` and `retry_max`, with the meaning they have in Consul.
     ///
-    /// Consul waits `interval` between attempts, so it gives up after `retry_max` intervals. Here
-    /// the first few delays are shorter. Those attempts are granted on top of `retry_max`, so that
-    /// the agent does not give up sooner than Consul would.
+    /// Consul waits `interval` between attempts, so it gives up after `retry_max * interval`. This
+    /// agent backs off exponentially, so its first few attempts follow each other faster. To avoid
+    /// giving up sooner than Consul, it does not count those attempts against `retry_max`.
     pub fn configured(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
         let retry_max = retry_max.map(|max| max.saturating_add(backoff::quick_attempts(interval)));
         Self {
@@ -60,9 +62,12 @@ impl Policy {
         Self { founds, ..self }
     }
 
-    /// [`Self::configured`] for a server that belongs to a cluster already. It retries more often,
-    /// because all servers may have moved and have no leader until they find each other. The
-    /// attempt limit grows in proportion, so it does not give up sooner.
+    /// Like [`Self::configured`], but with a shorter backoff, for a server that is already in a
+    /// cluster.
+    ///
+    /// If all servers change address, the cluster has no leader until they find each other, so
+    /// retries should be quick. `retry_max` is scaled up to match, so that the server does not give
+    /// up sooner.
     pub fn of_member(interval: Duration, retry_max: Option<NonZeroU32>) -> Self {
         let shortened = interval.min(MEMBER_BACKOFF_MAX);
         let times = interval

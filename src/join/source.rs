@@ -15,18 +15,19 @@ pub struct SourceId(pub u16);
 pub enum Kind {
     /// The source is retried after a failure. The agent uses this kind for all its sources.
     Retry,
-    /// A failure of the first attempt stops the engine; after a success the source behaves like
-    /// `Retry`. Meant for programs that drive an engine of their own.
+    /// The first attempt must succeed, or the state machine stops. After that, this behaves like
+    /// `Retry`. This variant is meant for other programs that use `Engine` as a library.
     Once,
 }
 
 /// How much load a lookup puts on external services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
-    /// A lookup is free, or needs only DNS queries, whose answers have a TTL. Every periodic
-    /// refresh queries the source, unless its last result is still valid.
+    /// A lookup is free or needs only DNS queries. After joining, the agent includes this source in
+    /// all its periodic lookups, unless the last result is still within its TTL.
     Light,
-    /// A lookup calls an API, such as a cloud's. Such sources take turns, one per periodic refresh.
+    /// A lookup calls an API, such as a cloud provider's. After joining, the agent queries only one
+    /// such source per refresh interval, in round-robin order.
     Call,
 }
 
@@ -97,11 +98,13 @@ pub struct Source {
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
     pub(super) listing: Listing,
-    /// How many fast retries remain. A server that is waiting to bootstrap uses them to repeat a
-    /// successful lookup within seconds, instead of backing off.
+    /// How many more times a successful lookup may be repeated within seconds, instead of after the
+    /// normal backoff. Servers do this only until the cluster is bootstrapped.
     fast_retries_left: u32,
-    /// The number of the last attempt in this round of lookups that was retried with a shortened
-    /// delay, or 0. The exponential backoff counts from this attempt.
+    /// The attempt number from which the exponential backoff counts.
+    ///
+    /// A bootstrapping server first retries with shortened delays, and those retries do not grow
+    /// the backoff. This is the last attempt that got such a delay, or 0 if none did.
     last_fast_retry: u32,
     /// How many periodic refreshes to skip because the last lookup result is still valid.
     fresh: u32,
@@ -170,8 +173,9 @@ impl Source {
         }
     }
 
-    /// Uses up one fast retry, which shortens the delay after `attempt` while waiting to bootstrap.
-    /// Returns `false` if none are left.
+    /// Returns whether the delay after `attempt` may be shortened to speed up the cluster
+    /// bootstrap. Only a limited number of delays may be shortened, and returning `true` uses one
+    /// up.
     pub(super) const fn take_fast_retry(&mut self, attempt: u32) -> bool {
         let has_one = self.fast_retries_left > 0;
         if has_one {
@@ -186,19 +190,20 @@ impl Source {
         self.fast_retries_left = 0;
     }
 
-    /// The step of the exponential backoff: the number of attempts since the last fast retry (a
-    /// retry with a shortened delay, used while waiting to bootstrap).
+    /// Returns the attempt number to compute the exponential backoff from. A bootstrapping server
+    /// first retries with shortened delays, and the count restarts after the last such retry.
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
         attempt.saturating_sub(self.last_fast_retry)
     }
 
-    /// Makes this source skip that many periodic refreshes, while its latest result is valid.
+    /// Skips the next `refreshes` periodic lookups of this source, because its latest result is
+    /// valid for that long.
     pub(super) const fn keep_for(&mut self, refreshes: u32) {
         self.fresh = refreshes;
     }
 
-    /// Whether this periodic refresh should look up the source. If the source still has to skip
-    /// some refreshes, this counts one of them as skipped.
+    /// Returns whether this source is due for its periodic lookup. If not, decrements the number of
+    /// lookups left to skip.
     pub(super) const fn take_refresh(&mut self) -> bool {
         let is_due = self.fresh == 0;
         self.fresh = self.fresh.saturating_sub(1);

@@ -7,8 +7,9 @@ use super::{Probe, Question, Table};
 use crate::types::{RaftId, Reason};
 use crate::why::Told;
 
-/// Response times are rounded down to a multiple of this, so that similar servers rank equally. It
-/// exceeds the usual jitter from an idle datacenter network and a busy server.
+/// The granularity at which servers' response times are compared, so that similarly fast servers
+/// rank equally. The value is larger than the usual jitter of a busy server on an idle datacenter
+/// network.
 const LATENCY_STEP: Duration = Duration::from_millis(2);
 
 impl Table {
@@ -23,9 +24,9 @@ impl Table {
         self.rows.sort_by_key(|row| row.id == server);
     }
 
-    /// Sorts the servers by preference: those that know a leader first and unresponsive servers
-    /// last, each group by response time. `random` breaks ties, so that clients spread over equally
-    /// fast servers.
+    /// Sorts the servers by preference. Servers that know a leader come first, and unresponsive
+    /// servers come last. Within each group, faster servers come first. `random` breaks ties, so
+    /// that clients spread over equally fast servers.
     pub fn rank(&mut self, mut random: impl FnMut() -> u32) {
         self.rows.sort_by_cached_key(|row| {
             let history = &row.history;
@@ -40,9 +41,12 @@ impl Table {
         });
     }
 
-    /// Returns the best readiness status reported by the probed servers, or `None` if `probed` is
-    /// empty. A server that knows a leader is preferred, because a partitioned server knows only
-    /// its own state. Servers that did not respond or reported a worse status are demoted.
+    /// Picks which of the probed servers' readiness statuses this client agent should report.
+    /// Returns `None` if `probed` is empty.
+    ///
+    /// A server that knows a leader wins, because a partitioned server cannot speak for the
+    /// cluster. Servers that gave a worse status, or no response, move to the end of the client's
+    /// server list.
     pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();

@@ -20,8 +20,8 @@ use crate::why::Said;
 
 pub use server::{LEADER_SILENT_AFTER, Position, Round, UNCALLED_AFTER, UNPROBED_ROUNDS};
 
-/// How long a server's reported bootstrap state stays valid. With this value, a waiting server
-/// sends one probe per peer per second, and operators see changes promptly.
+/// How long a peer's reported bootstrap state is cached. Until the cluster is bootstrapped, a
+/// server therefore probes each peer once a second, and operators see changes promptly.
 pub const FRESH: Duration = Duration::from_secs(1);
 
 /// A probe request to send to one server.
@@ -44,8 +44,8 @@ pub enum Question {
     Standing,
     /// Checks that the server port responds. Followers send this to their leader.
     Ping,
-    /// Asks a server who its leader is. It names the leader only if its raft configuration includes
-    /// the given raft id, which is the sender's.
+    /// Asks a server who its leader is. The field is the sender's raft id. The receiver names the
+    /// leader only if the sender is in the receiver's raft configuration.
     LeaderOf(RaftId),
     /// Checks whether an operator has removed the server with this raft id.
     Removal(RaftId),
@@ -96,8 +96,8 @@ pub struct Table {
     leader_silent_since: Option<Duration>,
     /// When the last raft message arrived, whether it was accepted or not.
     raft_message_at: Duration,
-    /// Consecutive probe rounds in which this server was the leader and received no request from
-    /// another server.
+    /// Counts how long this leader has gone without a request from another server, in probe rounds
+    /// (one per second). A high count suggests that the leader's port is blocked.
     unprobed_rounds: u32,
 }
 
@@ -122,13 +122,16 @@ struct History {
     reason: Option<Said>,
     /// The last bootstrap state that the server reported. Kept even if later probes fail.
     standing: Option<Standing>,
-    /// The result of the last `Question::Standing` probe, and its time.
+    /// Whether the server answered the latest query for its bootstrap state, and when that outcome
+    /// was recorded.
     contact: Option<(Contact, Duration)>,
-    /// The leaders that the server reported in the last two probe rounds.
+    /// The server's last two answers when asked who its leader is, oldest first.
     leaders: [Option<Leader>; 2],
-    /// When the server last sent this agent a bootstrap message, or when this agent started to
-    /// expect the first one. `None` if no message is expected. A long silence suggests that this
-    /// agent's port is blocked.
+    /// When this peer's last bootstrap message arrived. A long gap suggests that this agent's own
+    /// port is blocked.
+    ///
+    /// Until the first message arrives, this is the time at which the wait began. It is `None` if
+    /// the peer is not expected to send such messages.
     bootstrap_message_at: Option<Duration>,
 }
 
@@ -164,8 +167,9 @@ impl Table {
             .retain(|row| servers.iter().any(|(_, role)| role.raft_id == row.id));
         for (member, role) in servers {
             let is_alive = member.status == MemberStatus::Alive;
-            // A server with a new node id is listed twice until gossip forgets the old id. Do not
-            // let the dead member overwrite the server's row.
+            // If a server's node id changes, gossip lists the server twice for a while: under the
+            // new id, and as dead under the old id. Both entries have the same raft id, so keep the
+            // dead entry from overwriting the row.
             let is_outdated = |row: &Row| {
                 row.member.says.node_id != member.says.node_id
                     && !is_alive
@@ -182,8 +186,8 @@ impl Table {
                 // Forget old failures, so that the timeout starts afresh if the server returns.
                 (history.failure, history.probed_at) = (None, None);
             }
-            // A server with `bootstrap_expect` and no cluster queries all other servers once a
-            // second, so expect its messages. Their absence suggests that our port is blocked.
+            // If the peer has `bootstrap_expect` set and no cluster yet, it should query us once a
+            // second. Track those queries: if none arrive, our port is probably blocked.
             let should_call = is_alive
                 && member.says.cluster.is_none()
                 && role.expect.is_some()

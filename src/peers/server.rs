@@ -15,25 +15,30 @@ use std::time::Duration;
 use super::{Leader, Probe, Question, Row, Table};
 use crate::types::{ClusterId, NodeId, RaftId};
 
-/// How long probes of the leader's port must fail before the port is reported unreachable. This
-/// covers four probes. It leaves clients enough time to learn of the problem from this server and
-/// to report it within ten seconds of its start.
+/// How long a follower's probes must fail before it reports the leader's port as unreachable.
+///
+/// This spans four probes. Client agents learn of the outage from the follower, and can still
+/// report it within ten seconds after the outage began.
 pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
-/// If expected messages do not arrive for this long, this server considers its own port
-/// unreachable. Normal gaps are shorter. A bootstrapping server queries at least every two seconds
-/// (one second of interval, one of timeout). A leader sends ten heartbeats a second and reconnects
-/// within a second.
+/// How long a server waits for expected messages before it concludes that its own port is
+/// unreachable.
+///
+/// The value exceeds the normal gaps between messages. During bootstrap, each peer sends a query at
+/// least every two seconds (a 1 s interval plus a 1 s timeout). Later, the leader sends several
+/// heartbeats a second, and reconnects within a second.
 pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
-/// A leader assumes that its port is blocked, and transfers leadership, after this many probe
-/// rounds without an incoming request. By then the other servers have reported the problem. Rounds
-/// are counted instead of seconds, so that time in which the process was suspended does not count.
+/// How many probe rounds (one per second) a leader tolerates without a request from another server.
+///
+/// Followers ping the leader in every round. If nothing arrives, the leader assumes that its port
+/// is blocked, and transfers leadership. By then the followers have reported the problem. Counting
+/// rounds instead of seconds excludes any time in which the process was suspended.
 pub const UNPROBED_ROUNDS: u32 = 10;
-/// A server that has not responded for this long (two probes) is assumed unable to vote. This is
-/// shorter than the delay before a missing leader is reported, so that the report can name such
-/// servers.
+/// How long a server must fail its probes before it is assumed unable to vote. This spans two
+/// probes. The agent waits longer than this before it reports that there is no leader, so that
+/// report can already name the unresponsive servers.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
-/// How long after a TLS error a new server is probed again. Until then it is not added to raft.
-/// Short, so that an operator who fixes a TLS file sees the effect within seconds.
+/// How long to wait before probing a new server again after a TLS error. The server is not added to
+/// raft in the meantime. The delay is short, so that fixing a TLS file takes effect within seconds.
 const TLS_RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Maximum number of servers probed in one round; more than the voters of any realistic cluster.
 const PROBED_MAX: usize = 16;
@@ -77,8 +82,8 @@ impl Table {
                 history.leaders = [None, None];
             }
         }
-        // Transfer leadership only if the other responding voters form a majority by themselves,
-        // which is never the case with two voters.
+        // Transfer leadership only if the responsive followers can form a majority without this
+        // leader. In a cluster of two voters, they never can.
         let is_replaceable =
             matches!(position, Position::Leader { voters, answering } if answering > voters / 2);
         self.unprobed_rounds = if is_replaceable {
@@ -113,8 +118,8 @@ impl Table {
         })
     }
 
-    /// Records that another server's probe or forwarded request has arrived. That proves this
-    /// server's port reachable, so it need not transfer leadership.
+    /// Records that another server sent this server a probe or a forwarded request. A leader that
+    /// receives neither assumes that its port is blocked, and eventually transfers leadership.
     pub const fn note_request(&mut self) {
         self.unprobed_rounds = 0;
     }
@@ -132,8 +137,9 @@ impl Table {
         }
     }
 
-    /// Names of the bootstrapping servers whose expected queries are not arriving. Either this
-    /// server's port is blocked for them, or its advertised address is wrong.
+    /// Returns the names of the peers that should be sending this server bootstrap queries, but
+    /// have not been heard from lately. Either they are blocked from this server's port, or this
+    /// server advertises the wrong address.
     pub fn not_calling(&self, now: Duration) -> BTreeSet<String> {
         let is_late = |at: Duration| now >= at + UNCALLED_AFTER;
         let late = self
@@ -150,9 +156,11 @@ impl Table {
         (now >= self.leader_silent_since? + LEADER_SILENT_AFTER).then_some(leader)
     }
 
-    /// The leaders that other servers report but that cannot connect to this server's port. A
-    /// leader must be reported in two consecutive rounds, because a leader that has only just added
-    /// this server may not have connected yet.
+    /// Returns the leaders that appear unable to reach this server: peers name them as leader, yet
+    /// no raft messages arrive here.
+    ///
+    /// A peer must name the same leader twice in a row. A leader that has only just added this
+    /// server may simply not have connected yet.
     pub fn unheard_leaders(&self, now: Duration) -> BTreeSet<Leader> {
         if self.position != Position::Leaderless || now < self.raft_message_at + UNCALLED_AFTER {
             return BTreeSet::new();

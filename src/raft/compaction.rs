@@ -14,8 +14,9 @@ use super::type_config::{LogId, TypeConfig};
 /// A smaller value would make the log longer and a restart slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
-/// Maximum snapshot interval, as a multiple of `snapshot_threshold`. The cap ensures that this
-/// setting still limits the size of the log.
+/// Maximum number of log entries between snapshots, as a multiple of `snapshot_threshold`.
+/// Snapshots get rarer as the state grows. With this cap, `snapshot_threshold` still limits the
+/// size of the log.
 const THRESHOLDS_MAX: u64 = 8;
 
 /// Triggers snapshots until raft stops.
@@ -31,8 +32,8 @@ pub(super) async fn run(
     loop {
         let covered = count(snapshot.get());
         let entries = count(applied.get()).saturating_sub(covered);
-        // openraft ignores a trigger while it writes a snapshot. So the trigger is repeated when
-        // that snapshot is done, or after another `threshold` entries.
+        // openraft ignores a snapshot request while it is already writing a snapshot. So request
+        // again when that snapshot is done, or after another `threshold` entries.
         let round = Some((covered, entries / threshold));
         if triggered != round
             && entries >= threshold

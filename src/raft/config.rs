@@ -1,7 +1,8 @@
 //! Raft's settings and the timers derived from them.
 //!
-//! All timers derive from the **lease**: the time after hearing from its leader during which a
-//! voter refuses to vote for another node. Values in ms, for multipliers 5 (the default) and 1:
+//! After a voter hears from its leader, it refuses to vote for another node for a while. This
+//! period is the **lease**, and all other timers derive from it. The table gives their values in
+//! milliseconds, for a `raft_multiplier` of 5 (the default) and of 1:
 //!
 //! | timer | 5 | 1 | constraint |
 //! |---|---|---|---|
@@ -20,9 +21,9 @@
 //! waits 200 ms longer. If the first voter has died too, or lacks entries, the next voter starts
 //! 375 ms later.
 //!
-//! A spurious election needs a majority of voters that heard nothing from the leader for 500 ms if
-//! its port is closed, or otherwise for 700 ms (three heartbeats). If only one voter loses contact
-//! with the leader, its pre-vote fails.
+//! A spurious election happens only if a majority of the voters stop hearing from the leader. The
+//! silence must last 500 ms if the leader's port is closed, and otherwise 700 ms (three
+//! heartbeats). A single voter that loses contact fails its pre-vote.
 //!
 //! # How slow a link may be
 //!
@@ -53,8 +54,9 @@ use openraft::{Config, SnapshotPolicy};
 const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
-/// Minimum leader lease, in milliseconds: long enough for two round trips of 75 ms. Without this
-/// minimum, `raft_multiplier = 1` would give 100 ms, which a stall on a busy machine can exceed.
+/// Minimum leader lease, in milliseconds. It leaves room for two round trips of 75 ms. Without this
+/// minimum, `raft_multiplier = 1` would give a lease of 100 ms, and a busy machine can stall for
+/// longer than that.
 const LEASE_MIN: u32 = 200;
 
 /// Backoff between attempts to reach an unresponsive peer. The delays are short because a refused
@@ -70,12 +72,12 @@ pub struct RaftConfig {
     /// Scales all timers; 1 to 10, default 5 (`performance.raft_multiplier`). A smaller value
     /// detects a dead leader sooner but causes more spurious elections on a busy machine.
     pub multiplier: u32,
-    /// A snapshot is made once this many entries were committed since the last one; default 16,384
-    /// (`raft_snapshot_threshold`). A smaller value shortens a restart and writes more. If many
-    /// keys are stored, snapshots are up to eight times as far apart.
+    /// The number of committed entries between snapshots (`raft_snapshot_threshold`, default
+    /// 16,384). A smaller value makes restarts faster but causes more disk writes. If the KV store
+    /// holds many keys, the actual interval grows to as much as eight times this value.
     pub snapshot_threshold: u64,
-    /// How many entries covered by a snapshot stay in the log, for slightly lagging peers; default
-    /// 10,240 (`raft_trailing_logs`).
+    /// The number of old log entries to keep after a snapshot (`raft_trailing_logs`, default
+    /// 10,240). They let a slightly lagging peer catch up without receiving the snapshot.
     pub trailing_logs: u64,
 }
 
@@ -149,29 +151,35 @@ impl Timers {
         self.percent(75)
     }
 
-    /// How long after a quorum's acknowledgement the leader may serve reads locally.
+    /// The length of the read lease. Once a quorum has acknowledged the leader, the leader may
+    /// serve reads for this long without contacting the other servers.
     pub(super) const fn read_lease(self) -> Duration {
         self.percent(50)
     }
 
-    /// How long a voter refuses to vote after a restart. Its previous leader may still be serving
-    /// reads under a lease, so this is the read lease plus 20% for clock drift.
+    /// How long a voter refuses to vote after a restart.
+    ///
+    /// The leader may still hold a read lease, which assumes that this voter elects no one else.
+    /// The voter therefore waits out one read lease, plus 20% for clock drift.
     pub(super) const fn restart(self) -> Duration {
         self.percent(60)
     }
 
-    /// How long the leader may be silent before a voter probes its port.
+    /// How long a voter waits for a heartbeat before it sends the leader a request to check whether
+    /// the leader is still running.
     pub(super) const fn probe_delay(self) -> Duration {
         self.percent(70)
     }
 
-    /// Extra delay before an election, beyond the lease, if the silent leader may still be running.
+    /// How much longer a voter delays its election after the leader's lease has expired, if
+    /// requests to the leader time out. Such a leader may just be slow.
     pub(super) const fn grace_period(self) -> Duration {
         self.percent(40)
     }
 
-    /// Margin added to the lease before an election. Other voters may have received the last
-    /// heartbeat slightly later, and refuse to vote until their own lease expires.
+    /// How long a voter waits between the end of the leader's lease and starting an election. Other
+    /// voters may have received the last heartbeat slightly later. For them the lease ends later,
+    /// and they refuse to vote until then.
     pub(super) const fn skew(self) -> Duration {
         self.percent(3)
     }
@@ -182,14 +190,15 @@ impl Timers {
         self.percent(300)
     }
 
-    /// How long a leader may be silent, or lack a quorum, before it is no longer reported as the
-    /// leader. Four times the lease duration.
+    /// The timeout after which this node reports that there is no leader. A follower counts from
+    /// the leader's last message. A leader counts from its last acknowledgement by a quorum.
     pub(super) const fn contact_timeout(self) -> Duration {
         self.percent(400)
     }
 
-    /// Timeout for an append request that carries entries, including the peer's fsync. It is longer
-    /// than the heartbeat timeout, because a retry would only make a slow disk write them twice.
+    /// Timeout for replicating entries to a peer, including the peer's fsync. It is longer than the
+    /// heartbeat timeout: if the peer's disk is slow, a retry would only make it write the same
+    /// entries twice.
     pub(super) const fn append_deadline(self) -> Duration {
         self.contact_timeout()
     }
@@ -212,16 +221,17 @@ impl RaftConfig {
         let timers = self.timers();
         let config = Config {
             cluster_name: "quorate".to_owned(),
-            // openraft's own timers are off, because `pace.rs` schedules heartbeats and elections.
-            // The three intervals below therefore act as the heartbeat deadline, the vote deadline
-            // and the lease.
+            // Turn off openraft's timers, because `pace.rs` schedules heartbeats and elections. The
+            // next three fields then mean something other than their names suggest. In order, they
+            // set the timeout of a heartbeat request, the timeout of a vote request, and the length
+            // of the leader lease.
             enable_tick: false,
             heartbeat_interval: millis(timers.heartbeat_timeout()),
             election_timeout_min: millis(timers.vote()),
             election_timeout_max: millis(timers.lease()),
-            // A restarted leader must win a new election. Entries are synced to disk but the commit
-            // index is not, so resuming its old term could serve older data than before the
-            // restart.
+            // Make a restarted leader win a new election. The commit index is not synced to disk,
+            // so it can be out of date after a restart. A leader that resumed its old term could
+            // then serve older data than it did before.
             enable_leader_restore: Some(false),
             // The module `compaction` triggers snapshots.
             snapshot_policy: SnapshotPolicy::Never,

@@ -1,8 +1,9 @@
-//! Lock delays: a key cannot be locked for a while after the session that held it ends.
+//! Tracks lock delays. When a session ends while it holds the lock on a key, no one can lock that
+//! key for a while.
 //!
-//! The previous holder may not know yet that it lost the lock. Each server measures the delay on
-//! its own clock from when it applied the session's end, so the delay survives a leader change and
-//! starts over when a server restarts.
+//! The delay exists because the previous holder may not know yet that it lost the lock. Every
+//! server starts its own timer when it applies the log entry that ends the session. The delay
+//! therefore survives a leader change, and starts over when a server restarts.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,7 +13,8 @@ use tokio::time::Instant;
 
 use crate::state::Changes;
 
-/// Maximum lock delay. A session's longer delay is capped to this value.
+/// Maximum time for which a key cannot be locked after its lock holder's session ends. A session
+/// that requests a longer lock delay gets this value.
 const DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// Keys that may not be locked, and until when.

@@ -245,7 +245,7 @@ pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
     deepest.to_string()
 }
 
-/// Carries a storage error's message through openraft unchanged.
+/// The text of a storage error, wrapped so that openraft passes it on unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct ErrorMessage(String);

@@ -38,10 +38,11 @@ pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The consistency that a read requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// Relies on the leader's lease and sends no message while it is valid. Linearizable as long as
-    /// clocks run at about the same speed.
+    /// The leader serves the read without contacting other servers, provided that its lease is
+    /// valid. The read is linearizable as long as the servers' clocks run at about the same speed.
     Lease,
-    /// A quorum confirms the leader after the read began.
+    /// Before serving the read, the leader asks a quorum to confirm that it is still the leader.
+    /// Only confirmations from after the start of the read count.
     Quorum,
 }
 
@@ -61,8 +62,8 @@ pub(super) struct Inner {
     book: Arc<AddressBook>,
     view: watch::Receiver<RaftView>,
     read_batches: ReadBatches,
-    /// Lease reads are disabled in all terms below this one. Starts at 0, and is set to the current
-    /// term plus one when this node gives up leadership.
+    /// The lowest term in which this node may serve reads under a leader lease. Starts at 0. When
+    /// the node gives up leadership, this becomes the current term plus one.
     revoked: AtomicU64,
     pub(super) stopping: AtomicBool,
     /// Signals that the log has failed and accepts no more writes.
@@ -166,8 +167,8 @@ impl Raft {
             .map_err(|fatal| RaftError::stopped(&fatal))
     }
 
-    /// Waits until this node has persisted a vote since it started. [`Self::is_pristine`] is false
-    /// from then on. Never returns if the node stops first.
+    /// Waits until this node has written a vote to disk. Votes from before the last restart do not
+    /// count. Afterwards, [`Self::is_pristine`] is false. Never returns if the node stops first.
     pub async fn has_spoken(&self) {
         let mut voted = self.inner.voted.clone();
         if voted.wait_for(|voted| *voted).await.is_err() {
@@ -214,8 +215,8 @@ impl Raft {
         }
     }
 
-    /// Waits until the leader's lease is valid, because openraft rejects writes while the quorum's
-    /// last acknowledgement is too old. Gives up after twice the lease duration.
+    /// Waits until this leader's lease is valid, that is, until a quorum has recently acknowledged
+    /// it. openraft rejects writes without a valid lease. Gives up after twice the lease duration.
     pub(super) async fn await_lease(&self) {
         let lease = self.inner.timers.lease();
         if !lease::is_expired(&self.inner.metrics.borrow_watched(), lease) {
@@ -304,8 +305,9 @@ impl Raft {
         self.inner.published.applied()
     }
 
-    /// Time since this node last heard from a leader: zero on the leader, `None` if no entry was
-    /// ever applied. Cheaper than [`Self::status`].
+    /// Estimates how stale the local state is, as the time since this node last heard from a
+    /// leader. Returns zero on the leader, and `None` if no entry has been applied yet. Cheaper
+    /// than [`Self::status`].
     pub(crate) fn state_age(&self) -> Option<Duration> {
         let metrics = self.inner.metrics.borrow_watched();
         metrics.last_applied?;
@@ -337,8 +339,8 @@ impl Raft {
         )
     }
 
-    /// The raft index that a blocking query compares to detect a change in its result. Read from
-    /// [`Self::state`] without cloning the state.
+    /// Returns the raft index of the query's result, without cloning [`Self::state`]. A blocking
+    /// query watches this index to detect that the result has changed.
     pub(crate) fn index_of(&self, query: &Query) -> u64 {
         self.inner.published.index_of(query)
     }
@@ -362,8 +364,9 @@ impl Raft {
 
     /// Handles a message that a peer's [`Transport`] sent, and returns the response.
     ///
-    /// The caller must check the cluster id first, because any message except a pre-vote ties this
-    /// node to a cluster and makes [`Self::is_pristine`] false.
+    /// The caller must first check that the message comes from the right cluster. Handling any
+    /// message other than a pre-vote ties this node to the sender's cluster, and makes
+    /// [`Self::is_pristine`] false.
     ///
     /// # Errors
     /// See [`HandleError`]. The caller should return the error to the sender.
@@ -382,10 +385,12 @@ impl Raft {
         self.inner.inbox.inspect(payload)
     }
 
-    /// Redirects messages for a peer to its new address. Ignores nodes outside the configuration.
-    /// Call this on followers too, whenever a peer announces its address: if most servers have
-    /// moved, they cannot elect a leader otherwise. The leader later makes the address permanent
-    /// with [`Self::update_peer`].
+    /// Sends future raft messages for peer `id` to `addr`. Does nothing if the peer is not in the
+    /// raft configuration.
+    ///
+    /// Call this on every server whenever a peer announces its address. Followers need it too: if
+    /// most servers have moved, they must reach each other to elect a leader. The leader later
+    /// makes the address permanent with [`Self::update_peer`].
     pub fn learn_address(&self, id: RaftId, addr: SocketAddr) {
         let metrics = self.inner.metrics.borrow_watched();
         if let Some(peer) = metrics.membership_config.get_node(&id) {
@@ -416,8 +421,9 @@ impl Raft {
     }
 }
 
-/// How long a node must wait after starting before it votes, so that its previous leader's read
-/// lease expires. Zero if it has no raft state yet or is the only voter.
+/// Returns how long this node must wait after starting before it votes. The wait lets any read
+/// lease expire that a leader obtained before the restart. A node need not wait if it has no raft
+/// state yet or is the only voter.
 async fn wait_to_vote(
     raft: &openraft::Raft<TypeConfig, Machine>,
     timers: Timers,

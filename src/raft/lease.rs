@@ -1,8 +1,9 @@
 //! Decides whether the leader's lease allows a local read, or a write.
 //!
-//! openraft can check the lease in its core task, but that costs a channel round trip for every
-//! read. Its metrics expose the same data, so this module handles the common case: the lease is
-//! valid and all acknowledged writes are applied. Other cases fall back to the core task.
+//! Asking openraft's core task to check the lease would cost a channel round trip for every read.
+//! This module reads the same data from openraft's metrics instead. It handles only the common
+//! case, in which the lease is valid and all acknowledged writes are applied. Other cases fall back
+//! to the core task.
 //!
 //! Why this is sound: a write is acknowledged only after its leader has applied and published it
 //! (see `machine`). So once a leader has applied an entry of its own term, its state contains every
@@ -11,8 +12,8 @@
 //! dissertation, section 6.4.1).
 //!
 //! A restarted voter has forgotten when it last heard from the leader, so it waits out the read
-//! lease before voting (`Inbox::votes_from`). Leadership ends before the lease expires only if the
-//! leader transfers it or is removed. Checking `revoked_term` and the voter set covers both cases.
+//! lease before voting (`Inbox::votes_from`). A leader can lose its role during a lease in only two
+//! ways: it transfers leadership, or it is removed from the voters. `holds` checks for both.
 
 use std::time::Duration;
 
@@ -21,9 +22,11 @@ use openraft::{Instant, RaftMetrics, ServerState};
 use super::type_config::TypeConfig;
 use crate::types::RaftId;
 
-/// Whether this node may serve a read locally: it is the leader, its read lease of length `lease`
-/// is valid, and all acknowledged writes are applied. `revoked_term` is the last term in which it
-/// gave up leadership.
+/// Whether this node may serve a read without contacting other servers.
+///
+/// The node must be the leader, and must have applied all acknowledged writes. A quorum must also
+/// have responded to it within `lease`. `revoked_term` is the last term in which the node gave up
+/// leadership; it may not use a lease in that term.
 pub(super) fn holds(
     metrics: &RaftMetrics<TypeConfig>,
     revoked_term: Option<u64>,
@@ -40,13 +43,15 @@ pub(super) fn holds(
         && is_acked_within(metrics, lease)
 }
 
-/// Whether this node leads but the quorum's last acknowledgement is older than the lease, so that
-/// openraft would reject a write. On a slow link this happens between acknowledgements.
+/// Whether this node is a leader whose lease has expired, in which case openraft rejects writes.
+/// Each acknowledgement by a quorum renews the lease. On a slow link, the lease can expire before
+/// the next acknowledgement arrives.
 pub(super) fn is_expired(metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
     metrics.state == ServerState::Leader && !is_acked_within(metrics, lease)
 }
 
-/// Time since this leader sent the latest message that a quorum has acknowledged, if any.
+/// Returns the age of the latest acknowledgement by a quorum, if there is one. The age counts from
+/// when this leader sent the message, not from when the responses arrived.
 pub(super) fn since_quorum_ack(metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
     if is_only_voter(metrics) {
         return Some(Duration::ZERO);

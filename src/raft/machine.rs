@@ -1,8 +1,9 @@
 //! The state machine: applies committed entries to [`State`] in order and publishes the result.
 //! Readers use the published copy, so they never block on a write.
 //!
-//! A change is published before it is acknowledged, so a client whose write succeeded always finds
-//! it in the leader's state. Lease reads rely on this.
+//! A write becomes visible to readers before the client is told that it succeeded. The leader's
+//! state therefore contains every acknowledged write. The leader relies on this when it serves
+//! reads under its lease.
 
 use std::io;
 use std::sync::Arc;
@@ -19,8 +20,9 @@ use super::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership,
 use super::watchers::{Watch, Watchers};
 use crate::state::{Answer, Applied, Changes, Command, Query, State};
 
-/// Maximum number of entries applied before the state is published and their results are returned.
-/// Limits how long the first entry of a large batch waits for the last.
+/// Maximum number of entries to apply before making the new state visible and responding to the
+/// writers. Without a limit, the first write in a large batch would have to wait for the whole
+/// batch.
 const APPLY_BATCH: usize = 256;
 
 /// The part of the state machine that is shared with readers.
@@ -113,8 +115,9 @@ impl Machine {
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
             EntryPayload::Normal(proposal) if matches!(*proposal.0, Command::Restore { .. }) => {
-                // Restore an operator's snapshot on a blocking thread. Decoding a large state on
-                // the async runtime would delay heartbeats.
+                // This command restores a snapshot that an operator uploaded. Apply it on a
+                // blocking thread, because decoding a large state on the async runtime would delay
+                // heartbeats.
                 let (mut state, mut noted) = (Box::new(self.state.clone()), changes.clone());
                 let work = move || {
                     (

@@ -30,8 +30,10 @@ pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {
     }
 }
 
-/// Counts the elections that this node started and won, by sampling its raft status. It compares
-/// terms, so it also notices an election that began and ended between two samples.
+/// Counts how many elections this node has started, and how many it has won.
+///
+/// The counts come from samples of the raft status. An election can begin and end between two
+/// samples, so elections are detected by a change of term.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     last_started: Option<u64>,

@@ -40,7 +40,8 @@ impl Raft {
     }
 
     /// Promotes a learner to voter. The learner must be responsive and nearly caught up, because a
-    /// lagging voter could stall the quorum. Waiting for it to be stable is left to autopilot.
+    /// lagging voter could stall the quorum. This method does not check how long the learner has
+    /// been healthy; autopilot does that.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -150,17 +151,19 @@ impl Raft {
         }
     }
 
-    /// Whether a peer responded within twice the lease duration. On a slow link, a healthy peer's
-    /// last response can be more than one lease old.
+    /// Whether a peer has responded recently, meaning within twice the length of the leader lease.
+    /// A single lease would be too strict for a healthy peer on a slow link.
     fn is_responsive(&self, peer: &PeerStatus) -> bool {
         let recent = self.inner.timers.lease() * 2;
         peer.last_answer.is_some_and(|ago| ago <= recent)
     }
 
-    /// Writes an edited configuration as a single entry, so no leader can leave a change half done.
-    /// This is safe if at most one voter is added or removed, because old and new majorities then
-    /// overlap (Raft dissertation, section 4.1). openraft enforces that limit, and rejects the
-    /// entry if the configuration changed after it was read here.
+    /// Applies `edit` to the raft configuration and commits the result.
+    ///
+    /// The change is a single log entry, without joint consensus, so it cannot be left half done.
+    /// This is safe if at most one voter is added or removed, because the old and new majorities
+    /// then overlap (Raft dissertation, section 4.1). openraft enforces that limit. It also rejects
+    /// the entry if the configuration was changed concurrently.
     async fn append(&self, edit: impl FnOnce(&mut Members)) -> Result<(), MembershipError> {
         let observed = Arc::clone(&self.inner.metrics.borrow_watched().membership_config);
         let mut members = Members {

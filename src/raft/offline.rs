@@ -4,10 +4,10 @@
 //! The caller chooses the voters and whether the cluster keeps its id. The caller holds the data
 //! directory's lock, so that nothing else writes meanwhile.
 //!
-//! A new configuration is written as a snapshot that ends at some entry of the log and takes the
-//! place of all entries up to there. The vote stays as it is: a server never votes twice in a term,
-//! even after a recovery. Writing the snapshot and purging the log are both idempotent, so they can
-//! be repeated after a crash.
+//! To replace the configuration, this module writes a snapshot that contains the new configuration.
+//! It then purges the log entries that the snapshot covers. Both steps are idempotent, so they can
+//! be repeated after a crash. The stored vote is kept, so that the server never votes twice in a
+//! term.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -55,14 +55,15 @@ pub enum OfflineError {
     },
 }
 
-/// Recovery from a lost quorum replaces log entries with a snapshot. This selects which entries.
+/// Selects how much of the log is turned into a snapshot when an operator recovers a cluster that
+/// has lost its quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
     /// The whole log, treating every entry as committed. Use this when the server becomes the only
     /// voter.
     Last,
-    /// Up to the known commit index or the last configuration entry, whichever is later. The rest
-    /// stays in the log for the new voters to commit or discard.
+    /// The snapshot ends at the known commit index or at the last configuration entry, whichever is
+    /// later. Later entries stay in the log, and the new voters commit or discard them.
     Committed,
 }
 
@@ -86,10 +87,11 @@ pub struct Stored {
     pub last: Option<(u64, u64)>,
     /// Index and term of the last entry that the snapshot covers.
     pub snapshot: Option<(u64, u64)>,
-    /// The recorded commit index. It is written without an fsync, so later entries may be committed
-    /// too.
+    /// The commit index found on disk. It is saved without an fsync and may be out of date, so
+    /// later entries may be committed too.
     pub committed: Option<u64>,
-    /// The last configuration, committed or not, sorted by name.
+    /// The servers in the latest raft configuration, sorted by name. That configuration may be
+    /// uncommitted.
     pub peers: Vec<StoredPeer>,
     /// Whether the log ends in a partly written record, which was never acknowledged.
     pub is_torn: bool,
@@ -126,8 +128,8 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
     })
 }
 
-/// Replays the log as far as `upto` specifies, and writes the resulting state as a snapshot with
-/// `peers` as its raft configuration. Blocks.
+/// Writes a snapshot that makes `peers` the raft configuration. The snapshot's state comes from
+/// replaying the log, and `upto` selects where the replay stops. This function blocks.
 ///
 /// # Errors
 /// See [`OfflineError`]. The existing data is unchanged after an error.

@@ -1,13 +1,16 @@
 //! Schedules a leader's heartbeats and a voter's elections.
 //!
-//! openraft's own timers are off, because they use the heartbeat interval as the heartbeat deadline
-//! too: fast failure detection would then rule out slow links. [`config`](super::config) explains
-//! the times used here. openraft still handles votes, terms and logs, and an election started too
-//! early fails harmlessly in [Pre-Vote].
+//! This module replaces openraft's timers, which use one value as both the interval and the timeout
+//! of heartbeats. Fast failure detection needs a short interval, but slow links need a long
+//! timeout. [`config`](super::config) explains the values used here. openraft still handles votes,
+//! terms and logs, so an election that starts too early fails harmlessly in [Pre-Vote].
 //!
-//! A voter starts an election when the leader's lease expires, if a probe shows that the leader is
-//! gone. A leader that is merely silent gets more time. To avoid split votes, voters take turns in
-//! the order of their ids, skipping the lost leader. A turn lasts as long as the vote deadline.
+//! When heartbeats stop, a voter sends the leader a request. If the connection fails or the peer no
+//! longer leads, elections can start as soon as the leader's lease expires. If the request times
+//! out, the leader may just be slow, so the voter waits longer.
+//!
+//! To avoid split votes, the remaining voters start their elections one after another, in the order
+//! of their ids. They are spaced apart by the timeout of a vote request.
 //!
 //! [Pre-Vote]: https://openraft.rs/docs/
 
@@ -40,8 +43,9 @@ struct ElectionTimer {
     since: Instant,
     /// When this node last heard from a leader.
     heard: Option<Instant>,
-    /// Whether the leader is unknown or known to be gone. If so, the election starts without the
-    /// grace period for a slow leader.
+    /// Whether there is no leader worth waiting for: no leader is known, a connection to the leader
+    /// failed, or the leader stepped down. If false, the election is delayed a little, in case the
+    /// leader is just slow.
     is_gone: bool,
     /// When this voter last granted a vote or started an election.
     voted: Option<Instant>,
@@ -80,7 +84,8 @@ impl Pace {
         // `follow` and `lead` return `None` once raft has stopped.
         while self.follow(&mut node, voted).await.is_some() && self.lead(&mut node).await.is_some()
         {
-            // Give the candidate that deposed this leader time to win.
+            // This node just lost leadership to a candidate. Delay our own election, so that the
+            // candidate has time to win.
             voted = Some(Instant::now());
         }
     }
@@ -123,8 +128,10 @@ impl Pace {
         Some(())
     }
 
-    /// Waits for the election timeout, probing the silent leader meanwhile, and then starts an
-    /// election. Starts no election if a leader makes contact in the meantime.
+    /// Waits for the election timeout, then starts an election, unless a leader has made contact.
+    ///
+    /// If heartbeats have stopped, this first sends the leader a request. The timeout is shorter if
+    /// the result shows that the leader is down or no longer leads.
     async fn wait(
         &self,
         timer: &mut ElectionTimer,
@@ -158,9 +165,11 @@ fn leads(node: &ServerMetrics) -> bool {
     node.borrow_watched().state == ServerState::Leader
 }
 
-/// Voters take turns to start elections. Returns this node's turn, or `None` if it is not a voter.
-/// `has_leader` is true if this node has heard from a leader since startup. That leader gets no
-/// turn, because the election is meant to replace it.
+/// Returns this node's place in the order in which voters start elections, or `None` if it is not a
+/// voter.
+///
+/// `has_leader` is true if this node has heard from a leader since startup. That leader is left out
+/// of the order, because the election is meant to replace it.
 fn election_slot(node: &ServerMetrics, has_leader: bool) -> Option<ElectionSlot> {
     let node = node.borrow_watched();
     let membership = &node.membership_config;

@@ -1,7 +1,8 @@
 //! Lets concurrent consistent reads share one confirmation of leadership.
 //!
-//! A confirmation is valid only for reads that began before it was sent. So a read never uses the
-//! confirmation in flight: it joins the batch that waits for the next one.
+//! Before serving a consistent read, the leader asks a quorum to confirm that it still leads. This
+//! check must start after the read arrives. A new read therefore cannot use a check that is already
+//! running. It waits for the next check, together with any other new reads.
 
 use std::sync::Arc;
 
@@ -15,14 +16,16 @@ type Confirmed = Result<(), ReadError>;
 /// Groups consistent reads into batches that share one leadership check. One check runs at a time.
 #[derive(Debug, Default)]
 pub(super) struct ReadBatches {
-    /// The cell for the result of the next leadership check, which newly arriving reads wait for.
+    /// The batch that new reads join. The cell receives the result of the next leadership check.
     open: ArcSwap<OnceCell<Confirmed>>,
     in_flight: Mutex<()>,
 }
 
 impl ReadBatches {
-    /// Returns the result of a leadership check that began after this call. One read of each batch
-    /// runs its `confirm`; if that read is cancelled, another read of the batch takes over.
+    /// Waits for a leadership check that starts after this call, and returns its result.
+    ///
+    /// Concurrent callers share a check, so only one caller's `confirm` runs. If that caller is
+    /// cancelled, another caller's `confirm` runs instead.
     pub(super) async fn join<F: Future<Output = Confirmed>>(
         &self,
         confirm: impl FnOnce() -> F,

@@ -30,8 +30,8 @@ impl Raft {
     }
 
     async fn ended(&self) -> String {
-        // Detect the exit of openraft's core task by waiting for this channel to close. Unlike the
-        // full metrics, it does not wake us on every heartbeat.
+        // openraft's metrics channels close when its core task exits. Watch `server_metrics` for
+        // that, because `metrics` would wake us on every heartbeat.
         let mut server = self.inner.raft.server_metrics();
         let core_ended = async { while server.changed().await.is_ok() {} };
         let machine_ended = async { self.inner.machine_ended.lock().await.recv().await };
@@ -40,17 +40,19 @@ impl Raft {
         let ended = tokio::select! {
             biased;
             reason = LogStore::failed(self.inner.log_failure.clone()) => return reason,
-            // Unless the core panics, it leaves its error in the status.
+            // This text is only a fallback. If openraft's core task fails without panicking, its
+            // error is read from `self.status()` below.
             () = core_ended => "panicked",
             _closed = machine_ended => "the state machine ended",
         };
         self.status().failure.unwrap_or_else(|| ended.to_owned())
     }
 
-    /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for the outcome of
-    /// the writes that this node accepted as leader. Returns whether all outcomes are known. Only
-    /// the next leader can report them, so keep the server port open until this returns, or the
-    /// waiting clients get no response.
+    /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for pending writes.
+    /// Returns `true` if each of them was either applied or discarded in time.
+    ///
+    /// Keep the server port open until this returns. Only the new leader can tell this node what
+    /// became of the writes, and their clients get no response otherwise.
     ///
     /// # Errors
     /// See [`TransferError`].
@@ -75,9 +77,9 @@ impl Raft {
     /// handle. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Release);
-        // Shut down in a separate task to contain a panic, which would end the process without
-        // reporting the real failure. openraft panics here if raft has failed and an earlier call
-        // was cancelled while it waited for the error.
+        // openraft's `shutdown` can panic. This happens if raft has failed and an earlier call was
+        // cancelled while waiting for the error. Run it in a separate task, so that the panic does
+        // not end the process before the real failure is reported.
         let raft = self.inner.raft.clone();
         match tokio::spawn(async move { raft.shutdown().await }).await {
             Ok(Ok(())) => {}

@@ -51,8 +51,9 @@ pub struct Status {
     pub state: ServerState,
     /// The node's term; 0 until it first votes or hears from a leader.
     pub term: u64,
-    /// The leader of the current term, if known. `None` once the leader has been silent, or without
-    /// a quorum, for four times the lease duration (2 s by default).
+    /// The leader of the current term, if known. This becomes `None` if this node stops hearing
+    /// from the leader, or if the leader stops hearing from a quorum. Both time out after four
+    /// times the lease duration (2 s by default).
     pub leader: Option<(RaftId, Peer)>,
     /// Index and term of the node's last log entry, if any. The first index is 0.
     pub last_log: Option<(u64, u64)>,
@@ -86,8 +87,8 @@ pub struct PeerStatus {
     pub is_voter: bool,
     /// Index of the last entry replicated to this peer. Known only on the leader.
     pub matched: Option<u64>,
-    /// Time since the leader sent the last message that this peer acknowledged. Known only on the
-    /// leader.
+    /// The age of this peer's latest acknowledgement, counted from when the leader sent the
+    /// acknowledged message. Only the leader knows this.
     pub last_answer: Option<Duration>,
 }
 
@@ -127,9 +128,10 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
-    /// The status shows no leader once the leader has been silent, or without a quorum, for this
-    /// long. openraft itself keeps reporting a dead leader until a new term begins, which needs a
-    /// quorum.
+    /// How long a leader may go unheard, or lack a quorum, before the status shows no leader.
+    ///
+    /// openraft has no such timeout. It reports a dead leader until a new term begins, and without
+    /// a quorum no new term can begin.
     contact_timeout: Duration,
 }
 

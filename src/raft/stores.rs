@@ -8,7 +8,8 @@ use super::snapshot::SnapshotStore;
 use crate::host::Storage;
 use crate::types::RaftId;
 
-/// Opens `raft/log` and `raft/snapshots` in the storage, or makes both in memory. Blocks.
+/// Opens the raft log and the snapshot store. They live in `raft/log` and `raft/snapshots`, or only
+/// in memory if there is no persistent storage. This function blocks.
 ///
 /// # Errors
 /// `Log`, `Snapshot` or `Restore`. `Log` is also returned if snapshots exist but the log is

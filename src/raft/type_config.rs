@@ -1,7 +1,7 @@
 //! The type parameters for openraft, and aliases for the types derived from them.
 //!
-//! One leader per term (`leader_id_std`): log ids then compare by term and index alone, as in the
-//! raft paper.
+//! openraft is configured to allow only one leader per term (`leader_id_std`). Log ids therefore
+//! compare by term and index alone, as in the raft paper.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -16,8 +16,8 @@ use crate::types::{NodeId, RaftId};
 /// A node's details in the raft configuration, which is keyed by raft id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// The id of the agent that runs the raft node. It stays the same when a wiped agent gets a new
-    /// raft id.
+    /// The id of the agent that runs this raft node. When a server's data is wiped, the server gets
+    /// a new raft id but keeps this id.
     pub node_id: NodeId,
     /// The agent's name, for display only.
     pub name: String,
@@ -25,9 +25,11 @@ pub struct Peer {
     pub rpc_addr: SocketAddr,
 }
 
-/// A command in the log. `Debug` and `Display` hide its contents, because openraft prints entries
-/// in its own log lines. It is in an `Arc`, because the log clones an entry for each of its
-/// readers.
+/// A command in the raft log.
+///
+/// `Debug` and `Display` hide the command's contents, because openraft prints entries in its
+/// tracing output. The `Arc` keeps clones cheap, since every reader of the raft log gets its own
+/// clone of an entry.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Proposal(pub(super) Arc<Command>);
 

@@ -59,8 +59,9 @@ async fn publish(
 ) {
     let mut elections = Elections::default();
     loop {
-        // The status is built from `all`, which can lag behind `server`. Compare the two before
-        // reading the status, so that `is_current` is never true for an outdated status.
+        // openraft publishes metrics on two channels, and `all` can lag behind `server`. The status
+        // comes from `all`. Check for lag before reading the status: otherwise `all` could catch up
+        // in between, and an outdated status would pass as current.
         let is_current = has_caught_up(&all, &server);
         let status = watch.status();
         elections.record(&status);
@@ -72,8 +73,8 @@ async fn publish(
             if is_current && status.leader.is_some() {
                 server.changed().await.is_ok()
             } else {
-                // There is no leader, or the status lags behind `server`. Wake on every status
-                // change, because any heartbeat may show that there is a leader again.
+                // Either there is no leader, or the status is outdated. Wake on every status
+                // change, because any heartbeat may bring a leader back.
                 watch.changed().await.is_ok()
             }
         };
@@ -84,8 +85,8 @@ async fn publish(
     view.send_replace(RaftView::default());
 }
 
-/// Whether openraft's full metrics (`all`) show the same vote, role, leader and membership as its
-/// server metrics. They can lag, because openraft publishes the server metrics first.
+/// Whether openraft's two metrics channels agree on the vote, role, leader and membership. openraft
+/// updates `server` first, so `all` can lag behind.
 fn has_caught_up(all: &Metrics, server: &ServerMetrics) -> bool {
     let (all, server) = (all.borrow_watched(), server.borrow_watched());
     (all.vote, all.state, all.current_leader) == (server.vote, server.state, server.current_leader)

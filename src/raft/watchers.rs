@@ -1,8 +1,10 @@
-//! The watches of blocking queries, indexed by key prefix and by topic (a part of the state, such
-//! as one key or one service).
+//! Wakes blocking queries when a write changes the data that they watch.
 //!
-//! A write costs one lookup per topic that it touched and per distinct length of watched prefixes,
-//! however many other watches exist.
+//! A query watches either a key prefix or a set of topics. A topic is one part of the state, such
+//! as a key or a service.
+//!
+//! Unrelated watches add almost nothing to the cost of a write. The write needs one map lookup for
+//! each topic that it changed. A changed key needs one more lookup for each prefix length in use.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
@@ -28,8 +30,9 @@ struct Waiting {
     next_id: u64,
     by_topic: HashMap<Topic, Waiters>,
     by_prefix: HashMap<String, Waiters>,
-    /// Maps a prefix length to the number of watched prefixes of that length. For example, if only
-    /// `a/` is watched, a write to `a/b/c` looks up only the first two bytes of its key.
+    /// Counts the watched prefixes of each length, so that a write need not look up every prefix of
+    /// its key. For example, if only `a/` is watched, a write to `a/b/c` looks up only the key's
+    /// first two bytes.
     lengths: BTreeMap<usize, usize>,
 }
 
@@ -164,7 +167,8 @@ fn notify<'a>(groups: impl IntoIterator<Item = &'a Waiters>) {
     }
 }
 
-/// Removes watch `id`, and returns whether it was the last one on the topic or key prefix `name`.
+/// Removes watch `id` from `map[name]`. Returns `true` if that left the entry empty, in which case
+/// the entry is removed too.
 fn remove_from<K: Hash + Eq>(map: &mut HashMap<K, Waiters>, name: &K, id: u64) -> bool {
     let Some(waiters) = map.get_mut(name) else {
         return false;

@@ -1,4 +1,4 @@
-//! RPC errors, and whether the failed request may have run.
+//! RPC errors. They tell the caller whether the failed request may have run on the peer.
 
 use std::io;
 use std::net::SocketAddr;
@@ -60,8 +60,8 @@ pub enum RpcError {
     ClusterConflict {
         /// The names and ids of both agents.
         conflict: Arc<Conflict>,
-        /// Whether the request may have run. `NotSent`, unless the differing cluster ids were
-        /// detected only in the response.
+        /// Whether the request may have run. This is normally `NotSent`. It is `Unknown` if the
+        /// peer accepted the request, but its response carried a different cluster id.
         outcome: Outcome,
     },
     /// The connection was lost before the response arrived.

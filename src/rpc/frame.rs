@@ -17,8 +17,8 @@ pub(super) const HEAD_BYTES: usize = LENGTH_BYTES + 1 + 8 + 16;
 /// Initial size of a connection's read buffer, in bytes. One read can fetch many small frames, such
 /// as heartbeats and writes of a few hundred bytes.
 pub(super) const READ_BYTES: usize = 16 << 10;
-/// After a payload larger than this the read buffer is replaced, so that a connection does not hold
-/// on to the memory of its largest frame.
+/// If a payload exceeds this size, the read buffer is replaced after reading it. Otherwise a
+/// connection would keep a buffer as big as its largest frame.
 const KEEP_BYTES: usize = 1 << 20;
 
 /// The type of a frame.
@@ -30,13 +30,13 @@ pub(super) enum Kind {
     Answer,
     /// The request handler refused the request. The payload is the reason, as text.
     Refusal,
-    /// The agents are in different clusters, so the request was not run. The frame carries the
-    /// listener's cluster id.
+    /// The request was not run, because the two agents are in different clusters. This frame
+    /// carries the cluster id of the agent that refused the request.
     Conflict,
     /// The listener is at its limit of concurrent requests, so the request was not run.
     Busy,
-    /// The listener is stopping and will not run requests from this id on. Earlier requests are
-    /// still answered.
+    /// The agent that accepted the connection is shutting down. It still answers requests whose id
+    /// is below this frame's id, but will not run any others.
     Closing,
 }
 

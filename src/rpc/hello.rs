@@ -1,8 +1,10 @@
-//! The handshake. Each side sends a hello message with its identity, the connecting side first.
+//! The RPC handshake. Each side sends its identity in a hello message. The connecting side goes
+//! first.
 //!
-//! A listener sends its identity only after it has read a hello with the correct magic bytes, so a
-//! port scan reveals no names or ids. The prelude (magic, version, length) is the same in every
-//! protocol version, so that a version mismatch can be reported with both versions.
+//! The accepting side sends its identity only after it has read the correct magic bytes, so a port
+//! scan reveals no names or ids. A hello's header (magic, version, length) has the same layout in
+//! every protocol version. Incompatible agents can therefore still read and report each other's
+//! version.
 
 use std::io;
 
@@ -11,8 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::{Identity, Party};
 use crate::tls::{self, Fault};
 
-/// The first bytes of every connection. They differ from Consul's first byte (0 to 9) and from that
-/// of a TLS handshake (`0x16`).
+/// The magic bytes that start the RPC handshake. The first byte alone tells this protocol apart
+/// from Consul's, which starts with 0 to 9, and from TLS, which starts with `0x16`.
 const MAGIC: [u8; 4] = *b"qrte";
 /// The first magic byte, which distinguishes a plaintext connection from TLS.
 pub(super) const FIRST_BYTE: u8 = b'q';
@@ -71,8 +73,10 @@ pub(super) async fn send(
     write(to, length, &body).await
 }
 
-/// Sends only the header of a handshake message, to a peer that tried TLS although this agent has
-/// none configured. The peer learns that this agent expects plaintext, but not its identity.
+/// Sends a handshake message with an empty body.
+///
+/// This is the reply when a peer tries TLS but this agent has no TLS configured. It shows the peer
+/// that plaintext is expected, without revealing this agent's identity.
 ///
 /// # Errors
 ///
@@ -107,7 +111,8 @@ pub(super) async fn first(from: &mut (impl AsyncRead + Unpin)) -> Result<u8, Hel
     from.read_u8().await.map_err(ended)
 }
 
-/// Reads the rest of the other side's hello, after its first byte.
+/// Reads the peer's handshake message. The caller has already read the first byte, and passes it as
+/// `first`.
 ///
 /// # Errors
 ///

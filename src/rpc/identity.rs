@@ -1,7 +1,8 @@
-//! This agent's identity on the server port, and the rule that keeps clusters apart.
+//! Identifies this agent to its RPC peers, and rejects peers from other clusters.
 //!
-//! An agent with a different cluster id is refused. Both sides count the conflict and report it
-//! with names and ids. An agent that has no cluster id yet may talk to any agent.
+//! If two agents have different cluster ids, they refuse to talk. Each of them counts the conflict,
+//! and reports it with the names and ids involved. An agent that has no cluster id yet may talk to
+//! any agent.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -26,8 +27,8 @@ pub struct Party {
     pub datacenter: Datacenter,
     /// The agent's cluster, if it has joined one.
     pub cluster: Option<ClusterId>,
-    /// Distinguishes runs of the same agent: the process's start time in milliseconds since the
-    /// Unix epoch, or 0 if unknown.
+    /// When the agent's process started, in milliseconds since the Unix epoch, or 0 if unknown.
+    /// This tells a restarted agent apart from its earlier run.
     pub generation: u64,
 }
 
@@ -55,10 +56,11 @@ pub struct Remote {
 pub struct Caller {
     /// The agent at the other end.
     pub remote: Arc<Remote>,
-    /// The sender's cluster id at the time of this request. It may have joined a cluster since the
-    /// handshake.
+    /// The cluster id sent with this request. It can differ from the id in the handshake, because
+    /// the sender may have joined a cluster since then.
     pub cluster: Option<ClusterId>,
-    /// Whether the caller may act as a server: it has a server certificate, or none is required.
+    /// Whether the caller may act as a server. This is true if the caller presented a server
+    /// certificate, or if this agent does not require such a certificate.
     pub may_be_server: bool,
 }
 
@@ -103,8 +105,8 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Creates an identity. `cluster` is read for every frame, so a change applies to open
-    /// connections too.
+    /// Creates an identity. The cluster id is read from the `cluster` channel for every frame, so
+    /// even open connections pick up a new id.
     pub fn new(
         node_id: NodeId,
         name: NodeName,
@@ -142,7 +144,8 @@ impl Identity {
         &self.tls
     }
 
-    /// Returns a receiver that is notified of each contact with an agent of a different cluster.
+    /// Returns a receiver that is notified whenever a connection or request fails because the peer
+    /// is in a different cluster.
     pub fn conflicts(&self) -> watch::Receiver<Conflicts> {
         self.conflicts.subscribe()
     }
@@ -180,7 +183,8 @@ impl Identity {
         }
     }
 
-    /// Counts and reports a mismatch of cluster ids, whichever side detected it.
+    /// Counts and reports that a peer is in a different cluster. This is called both when this
+    /// agent refuses the peer and when the peer refuses this agent.
     pub(super) fn conflict(
         &self,
         remote: &Remote,

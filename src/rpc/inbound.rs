@@ -35,8 +35,8 @@ pub(super) struct Inbound<S> {
     running: JoinSet<Done>,
     /// Payload bytes of the requests in `running`.
     running_bytes: usize,
-    /// The id of the last request read, plus one. Sent at shutdown, to tell the peer which requests
-    /// will not run.
+    /// One more than the id of the last request read. At shutdown, the peer is told that requests
+    /// with this id or higher will not run.
     next_id: u64,
     outbox: Outbox,
 }
@@ -54,10 +54,12 @@ impl<S: Service> Inbound<S> {
         }
     }
 
-    /// Serves requests until the peer closes the connection, or until it has been idle for twice
-    /// `Limits::idle`. Requests that are still running finish, but their responses are dropped. On
-    /// shutdown, sends `Closing` and lets the peer close the connection, because closing from this
-    /// side could lose the last response.
+    /// Serves requests until the peer disconnects or the connection has been idle for twice
+    /// `Limits::idle`. Requests that are still running then finish, but their responses are
+    /// dropped.
+    ///
+    /// When this agent shuts down, it sends a `Closing` frame and waits for the peer to disconnect.
+    /// Closing the socket from this side could lose the last response.
     pub(super) async fn run(mut self, stream: Stream) -> io::Result<()> {
         let ended = self.serve(stream).await;
         while let Some(done) = self.running.join_next().await {
@@ -84,8 +86,8 @@ impl<S: Service> Inbound<S> {
                 frame = frames.next(), if self.has_room() => {
                     let Some(frame) = frame else { return Ok(()) };
                     last_frame = Instant::now();
-                    // Ignore requests that arrive after we queued `Closing`. That frame informs the
-                    // peer that they were not run.
+                    // Ignore new requests during shutdown. We have already queued a `Closing`
+                    // frame, which tells the peer that these requests will not run.
                     if !stopping {
                         self.handle_request(frame?)?;
                     }

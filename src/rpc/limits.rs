@@ -12,9 +12,11 @@ pub struct Limits {
     /// Maximum payload size of a frame, in bytes. Default 64 MiB, to leave room for the largest
     /// payloads, which are snapshots of the in-memory state. Both sides must use the same limit.
     pub payload_bytes: usize,
-    /// Maximum number of inbound connections; further connections are closed at once. Default 4,096
-    /// (four times what a thousand agents need), capped at a third of the process's file descriptor
-    /// limit. Connections that send nothing are closed after the `hello` timeout.
+    /// Maximum number of inbound connections. Further connections are closed at once.
+    ///
+    /// The default is 4,096, four times what a cluster of a thousand agents needs. It is capped at
+    /// a third of the process's file descriptor limit. A connection that sends nothing loses its
+    /// slot when the handshake times out.
     pub connections: usize,
     /// Maximum number of concurrent requests per connection; further requests get a "busy"
     /// response. Default 65,536, since a client agent forwards all its blocking queries over one
@@ -25,22 +27,28 @@ pub struct Limits {
     /// Maximum total payload size of a connection's running requests. At the limit, reading pauses
     /// until a request completes. Default 128 MiB, which is two frames of maximum size.
     pub running_bytes: usize,
-    /// Maximum number of bytes queued for writing on a connection, which one frame may overshoot.
-    /// At the limit, no more requests are accepted. Default 1 MiB, about a second at 10 Mbit/s.
+    /// Maximum number of bytes waiting to be written to a connection. At the limit, the connection
+    /// takes no more requests. The last frame added may exceed the limit. Default 1 MiB, which
+    /// takes about a second to send at 10 Mbit/s.
     pub unsent_bytes: usize,
     /// Maximum number of outbound requests queued for one connection. Default 1,024.
     pub queued: usize,
-    /// Timeout for connecting. Default 2 s, which lets TCP retransmit a lost SYN once, after 1 s
-    /// (RFC 6298, section 2). The next retransmission would come at 3 s, so reconnecting is faster.
+    /// Timeout for connecting. Default 2 s.
+    ///
+    /// TCP retransmits a lost SYN at 1 s and again at 3 s (RFC 6298, section 2). The default allows
+    /// the first retransmission. After that, a new connection attempt is faster than waiting for
+    /// the second.
     pub connect: Duration,
     /// Timeout for reading the other side's handshake message after connecting. Default 5 s.
     pub hello: Duration,
-    /// How long a write may make no progress before the connection is closed. Default 30 s. This
-    /// lets a paused peer resume, but frees a dead peer's buffers long before TCP's own timeout of
-    /// about 15 minutes.
+    /// A connection is closed if a write makes no progress for this long. Default 30 s. That gives
+    /// a paused peer time to resume. If the peer is dead, our buffers are freed long before TCP
+    /// would give up, which takes about 15 minutes.
     pub stall: Duration,
-    /// How long an idle outbound connection stays open. Default 5 min. The accepting side waits
-    /// twice as long, because closing from that side could lose a request that is in flight.
+    /// How long an idle outbound connection stays open. Default 5 min.
+    ///
+    /// Inbound connections stay open twice as long, so that the connecting side closes first. If
+    /// the accepting side closed first, it could lose a request that is already on its way.
     pub idle: Duration,
     /// How long running requests may continue after the listener starts to shut down. Default 1 s.
     pub drain: Duration,

@@ -1,7 +1,7 @@
 //! An established outbound connection: sends requests and delivers their responses.
 //!
-//! Owns the socket and the table of pending requests. Every waiter is notified when the connection
-//! ends, whatever the cause.
+//! A `Link` owns the socket and tracks the requests that await a response. When the connection ends
+//! for any reason, all of those requests fail.
 
 use std::collections::HashMap;
 use std::io;
@@ -22,8 +22,9 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// Cancelled requests are removed from the table of pending requests whenever it has doubled in
-/// size, but not before it has this many entries.
+/// The minimum size at which the table of pending requests is cleaned up. Cancelled requests stay
+/// in that table at first. They are removed whenever the table has doubled in size since the last
+/// cleanup.
 const SWEEP_MIN: usize = 64;
 
 /// A request that has left the queue and awaits its response.
@@ -62,7 +63,8 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Runs until the connection ends, notifies all waiters, and returns the reason.
+    /// Runs the connection until it ends, then fails all pending requests. Returns why the
+    /// connection ended.
     pub(super) async fn run(
         mut self,
         stream: Stream,
@@ -195,8 +197,9 @@ impl<'a> Link<'a> {
         Ok(())
     }
 
-    /// Records whether the peer accepts our certificate. After a rejection this connection is
-    /// closed, so that the next request reconnects and can present a reloaded certificate.
+    /// Uses a response to track whether the peer accepts our TLS certificate. If the peer rejects
+    /// the certificate, this connection is closed. The next request then reconnects, and presents
+    /// the new certificate if it has been reloaded.
     fn track_tls_status(&mut self, answer: &Result<Bytes, RpcError>) {
         let tls = self.dialler.identity.tls();
         match answer {
@@ -214,8 +217,8 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// Handles a `Closing` frame: stops accepting requests, and fails the pending requests with an
-    /// id of `from` or higher, which the listener did not run.
+    /// Handles the peer's notice that it is shutting down. No new requests are sent. Pending
+    /// requests with an id of `from` or higher fail, because the peer will not run them.
     fn handle_closing(&mut self, from: u64) {
         self.is_closing = true;
         let not_sent = self.not_sent();

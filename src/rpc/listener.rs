@@ -184,9 +184,11 @@ impl<S: Service> Shared<S> {
         }
     }
 
-    /// Reads the peer's hello (its handshake message) and sends ours. Responds even if the peer has
-    /// another cluster id or protocol version, so that it can report the cause. Returns `None` if
-    /// the peer is in another cluster.
+    /// Reads the peer's handshake message and sends ours. Returns `None` if the peer is in another
+    /// cluster.
+    ///
+    /// We reply even if the cluster id or protocol version differs, so that the peer can report why
+    /// the connection failed.
     async fn handshake(
         &self,
         stream: Stream,
@@ -209,9 +211,11 @@ impl<S: Service> Shared<S> {
         Ok(admitted.is_ok().then(|| (accepted, Arc::new(remote))))
     }
 
-    /// Detects whether the peer uses TLS, and performs the TLS handshake if so. If our settings do
-    /// not allow the peer's choice, notifies the peer and fails. Detection consumes the first byte
-    /// of the peer's RPC handshake, so that byte is returned with the stream.
+    /// Starts TLS if the peer uses it. Returns the stream and the first byte of the peer's RPC
+    /// handshake, which has already been read.
+    ///
+    /// If the peer uses TLS and this agent allows only plaintext, or the reverse, this notifies the
+    /// peer and fails.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
         let first = hello::first(&mut stream).await?;
@@ -237,7 +241,8 @@ impl<S: Service> Shared<S> {
     }
 }
 
-/// A task's result, or `None` if it was aborted. Propagates its panic.
+/// Returns a finished task's output, or `None` if the task was aborted. If the task panicked,
+/// resumes that panic.
 pub(super) fn propagate_panic<T>(ended: Result<T, JoinError>) -> Option<T> {
     match ended.map_err(JoinError::try_into_panic) {
         Ok(given) => Some(given),

@@ -1,10 +1,11 @@
 //! RPC between agents on the server port (8300). Requests are multiplexed as frames over TCP, and
 //! every frame carries a cluster id so that agents of other clusters are rejected.
 //!
-//! Payloads are opaque bytes that the agent interprets. A request that may have run is never
-//! retried here; each error says whether it may have. This is not Consul's wire protocol: Consul's
-//! starts with a byte from 0 to 9 and ours with a letter, so a mix-up is detected at the first
-//! byte.
+//! This module treats payloads as opaque bytes. It never retries a request that may already have
+//! run. Instead, each error tells the caller whether the request may have run.
+//!
+//! This is not Consul's wire protocol. A Consul connection starts with a byte from 0 to 9 and ours
+//! starts with a letter, so a mix-up is detected at the first byte.
 //!
 //! ```text
 //!  caller                                                                        listener
@@ -43,8 +44,8 @@ pub use pool::Pool;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-/// Why a service refused a request, as text. A failure that the caller must handle specially
-/// belongs in the response's payload instead.
+/// A request handler's error, sent to the caller as plain text. If the caller needs to match on an
+/// error, the handler should encode that error in a normal response instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refusal {

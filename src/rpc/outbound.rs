@@ -1,8 +1,8 @@
 //! Opens outbound connections and performs their handshake.
 //!
-//! Each connection has its own task, and requests are queued while that task is still connecting.
-//! So a slow connection attempt continues when a request times out, instead of restarting for each
-//! request. Once connected, [`Link`] sends and receives the frames.
+//! Each connection has its own task, and requests wait in a queue while that task connects. A
+//! request's timeout therefore does not abort a slow connection attempt, and the next request need
+//! not start over. Once connected, [`Link`] sends and receives the frames.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,14 +21,15 @@ use crate::host::{Host, Stream};
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub(super) payload: Bytes,
-    /// Resolves the race between the connection sending the request and the caller cancelling it:
-    /// the first to set the flag wins. If the caller wins, the request is never sent.
+    /// Decides whether the request is sent or cancelled. The connection task sets this flag before
+    /// sending, and the caller sets it to cancel. Whoever sets it first wins.
     pub(super) claimed: Arc<AtomicBool>,
     /// Delivers the response to the caller.
     pub(super) reply: oneshot::Sender<Result<Bytes, RpcError>>,
 }
 
-/// A handle on a connection's task. The task ends when the pool and all callers have dropped it.
+/// A handle to the task that runs one connection. The task ends once all clones of this handle are
+/// dropped.
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
     requests: mpsc::Sender<Outgoing>,

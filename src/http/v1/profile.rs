@@ -1,4 +1,4 @@
-//! `/debug/pprof/`: where the process spends processor time and memory, for `go tool pprof`.
+//! Serves `/debug/pprof/`: CPU and memory profiles of this process, which `go tool pprof` can read.
 //!
 //! The values come from the kernel's per-thread and per-mapping accounting. There are no call
 //! stacks, because sampling them would need unsafe code for a signal handler and an allocator.
@@ -14,8 +14,8 @@ use crate::http::request::ApiRequest;
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;
 
-/// A profile's samples: the name of a thread or memory mapping, and its CPU time or size. Names may
-/// repeat; pprof sums their values.
+/// The samples of a profile. Each sample is either a thread's name and CPU time, or a memory
+/// mapping's name and size. If a name repeats, pprof sums its values.
 type Samples = Vec<Sample>;
 type Sample = (String, u64);
 
@@ -107,7 +107,8 @@ fn resident(smaps: &str) -> Samples {
     samples
 }
 
-/// Writes the message `Profile` of pprof's `profile.proto`, with one frame for each sample.
+/// Encodes the samples as pprof's `Profile` protobuf message. Each sample gets a call stack with a
+/// single frame, which carries the sample's name.
 fn encode(kind: &str, unit: &str, samples: &Samples) -> Vec<u8> {
     const SAMPLE_TYPE: u8 = 1;
     const SAMPLE: u8 = 2;

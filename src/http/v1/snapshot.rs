@@ -53,8 +53,8 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     // Run one restore at a time, because each holds a whole archive in memory.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
     let compressed = receive(request.into_body()).await?;
-    // Restore in a separate task, so that a client that disconnects leaves no partial upload on the
-    // servers.
+    // Restore in a separate task, which keeps running if the client disconnects. Otherwise a
+    // disconnect could leave a partial upload on the servers.
     let restoring = tokio::spawn(async move {
         let _guard = guard;
         let archive = verify(compressed).await;

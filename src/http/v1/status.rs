@@ -1,4 +1,5 @@
-//! `/v1/status/`: the leader and the peers, answered by any server at once, without a quorum.
+//! Serves `/v1/status/`, which reports the raft leader and peers. Any server can answer
+//! immediately, because these requests need no quorum.
 //!
 //! Also serves three probes that Consul lacks: `live`, `ready` and `formed`. They return 200 or
 //! 503, with the reason code and a one-line explanation in the body.
@@ -15,7 +16,7 @@ pub(in crate::http) async fn leader(context: Context, request: ApiRequest) -> Ha
     Reply::json(&request.params, &leader)
 }
 
-/// The peers' addresses; null before there is a cluster.
+/// Responds with the addresses of the raft peers, or with null if no cluster exists yet.
 pub(in crate::http) async fn peers(context: Context, request: ApiRequest) -> HandlerResult {
     let peers = context.node.peers().await?;
     Reply::json(&request.params, &(!peers.is_empty()).then_some(peers))

@@ -58,7 +58,8 @@ pub(in crate::http) async fn monitor(context: Context, request: ApiRequest) -> H
     Ok(Reply::stream("text/plain", endless(context, lines)))
 }
 
-/// A streaming body that ends at shutdown, so that a connected client cannot delay the shutdown.
+/// Streams `lines` as a response body. The stream ends when the agent shuts down, so that a
+/// connected client cannot delay the shutdown.
 fn endless(context: Context, lines: impl Stream<Item = String> + Send + 'static) -> Body {
     let stopped = async move { context.unless_stopping(std::future::pending::<()>()).await };
     Body::from_stream(lines.take_until(stopped).map(Ok::<_, Infallible>))

@@ -200,7 +200,8 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
     })
 }
 
-/// Reads `Flags`, which needs the full `u64` range that [`Loose::number`] doesn't cover.
+/// Reads the `Flags` field of a KV operation. Flags can be any `u64`, and [`Loose::number`] doesn't
+/// cover that whole range.
 fn flags(kv: &mut Loose) -> Result<u64, Refusal> {
     let flags = kv.take("Flags").unwrap_or_else(|| 0.into());
     let wrong = || Refusal::decode(&"KV.Flags: a whole number is expected");

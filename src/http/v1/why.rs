@@ -1,5 +1,5 @@
-//! `/v1/agent/why` and `/v1/operator/why`: why this agent is or is not ready, and what each server
-//! reports. Consul does not have these endpoints.
+//! Serves two endpoints that Consul does not have. `/v1/agent/why` explains why this agent is or is
+//! not ready. `/v1/operator/why` collects such an explanation from every server.
 
 use std::time::Duration;
 
@@ -10,9 +10,10 @@ use crate::http::reply::{HandlerResult, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
-/// How often a blocking request rereads the agent's readiness report. Polling detects a hung main
-/// loop, which cannot send a change notification. The interval matches the time after which the
-/// loop counts as hung.
+/// The interval at which a blocking request rereads the agent's readiness report.
+///
+/// The agent's main loop normally announces changes, but it cannot announce that it is hung.
+/// Polling covers that case. The loop counts as hung after this same duration.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,

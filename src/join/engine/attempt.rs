@@ -72,8 +72,8 @@ impl Engine {
         self.forget_unlisted();
     }
 
-    /// How many periodic refreshes a lookup result stays valid for. Zero for a partial result,
-    /// because the missing part has no TTL.
+    /// Returns how many periodic lookups to skip while `found` is within its TTL. If part of the
+    /// lookup failed, returns zero, because that part has no TTL.
     fn refreshes_of(&self, found: &Found) -> u32 {
         let fresh_for = found.fresh_for.filter(|_| found.complete);
         fresh_for.map_or(0, |time| backoff::refreshes_within(&self.policy, time))
@@ -135,9 +135,10 @@ impl Engine {
 
     /// Handles a failed attempt: stops the engine, gives up on the source, or schedules a retry.
     ///
-    /// A source that lists this agent's own address never stops the engine or runs out of attempts.
-    /// This matches Consul, which counts reaching its own address as a join, so that the first
-    /// server to start waits indefinitely for the others.
+    /// If the source lists this agent's own address, a failure never stops the engine, and
+    /// `retry_max` does not apply. The first server to start can therefore wait indefinitely for
+    /// the others. Consul behaves the same way, because it counts reaching its own address as a
+    /// join.
     fn fail(&mut self, id: SourceId, attempt: u32, failure: Failure, actions: &mut Actions) {
         let is_used_up = !self.was_joined && self.policy.is_used_up(attempt);
         let Some(source) = self.source_mut(id) else {
@@ -179,8 +180,8 @@ impl Engine {
     /// Schedules the source's next attempt, unless the agent has joined and knows a leader.
     fn schedule_retry(&mut self, id: SourceId, attempt: u32, retry: Retry, actions: &mut Actions) {
         let is_joined_with_leader = self.is_joined_with_leader();
-        // While `retry_max` limits the attempts, avoid the fast retries that speed up a bootstrap.
-        // They would reach the limit too soon.
+        // A bootstrapping server normally retries with shortened delays. Avoid that while
+        // `retry_max` applies, because the server would use up its attempts too soon.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
         let policy = self.policy.clone();
         let Some(source) = self.source_mut(id) else {
@@ -203,7 +204,7 @@ impl Engine {
         actions.push(Action::Sleep { token, window });
     }
 
-    /// Returns the source and attempt number of the join in progress that has this token.
+    /// Finds the running join that `token` identifies, and returns its source and attempt number.
     fn joining(&mut self, token: Token) -> Option<(SourceId, u32)> {
         let (id, source) = self.source_of(token)?;
         let Activity::Joining {

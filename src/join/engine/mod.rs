@@ -25,10 +25,10 @@ pub struct Engine {
     /// `is_joined` was true at some time.
     was_joined: bool,
     is_leader_known: bool,
-    /// The correlation id of the most recent timer for the periodic refresh.
+    /// Identifies the latest refresh timer. That timer makes an idle agent repeat its lookups.
     last_refresh: Token,
-    /// The index in `sources` at which the next periodic refresh starts, so that the join sources
-    /// that call an API take turns.
+    /// The round-robin position in `sources`. An idle agent repeats its lookups periodically, but
+    /// queries only one API-backed source each time. The search for that source starts here.
     turn: usize,
 }
 
@@ -39,7 +39,8 @@ pub enum Phase {
     New,
     /// Looking for other agents, or for a leader.
     Seeking,
-    /// Idle until the next periodic refresh, because the agent has joined and knows a leader.
+    /// The agent has joined and knows a leader. Nothing needs doing until the refresh timer fires
+    /// and the lookups are repeated.
     Resting {
         /// The token of the pending refresh timer.
         token: Token,
@@ -99,9 +100,9 @@ impl Engine {
         &self.sources
     }
 
-    /// Why the agent is still searching for a cluster; `None` if the engine is idle or stopped. If
-    /// several join sources failed, returns why the first did; see [`Engine::sources`] for the
-    /// others.
+    /// Returns why the agent is still searching for a cluster, or `None` if it is no longer
+    /// searching. If several `retry_join` entries failed, the reason comes from the first of them.
+    /// [`Engine::sources`] has the other failures.
     pub fn reason(&self) -> Option<Reason> {
         match self.phase {
             Phase::Resting { .. } | Phase::Stopped(_) => return None,

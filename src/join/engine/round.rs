@@ -1,5 +1,7 @@
-//! Starts and ends rounds of lookups. A round queries all join sources, or only those that are due,
-//! and retries until the agent has joined and knows a leader, or gives up.
+//! Starts and ends rounds of address lookups.
+//!
+//! A round looks up some or all of the `retry_join` entries. It keeps retrying until the agent has
+//! joined and knows a leader, unless the agent gives up first.
 
 use super::super::{
     Action, Actions, Activity, Cost, Ended, Notice, Outcome, Source, SourceId, Waker, backoff,
@@ -21,9 +23,10 @@ impl Engine {
         }
     }
 
-    /// Runs the periodic refresh: queries the join sources whose last result may have expired.
-    /// Sources that call an API take turns, so a healthy agent queries only one of them per
-    /// refresh.
+    /// Starts the periodic lookups that an agent makes after joining.
+    ///
+    /// A `retry_join` entry is skipped while its last result is within its TTL. Entries that call
+    /// an API are queried round-robin, only one per call of this method.
     pub(super) fn refresh(&mut self, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));

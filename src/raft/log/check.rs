@@ -1,4 +1,4 @@
-//! Checks the log files before they are opened, and makes durable whatever the previous run wrote.
+//! Validates the log files at startup, and ensures that everything in them has reached the disk.
 //!
 //! This covers three cases that the `raft-log` crate does not:
 //!

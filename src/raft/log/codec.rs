@@ -1,9 +1,9 @@
 //! The on-disk encoding of votes, log ids and entries.
 //!
-//! The `raft-log` crate frames and checksums each record. But when a record extends past the end of
-//! the file, it cannot tell a torn write from a corrupt length, and truncates in both cases. So the
-//! length is written twice, the second time inverted. A mismatch is reported as corruption when the
-//! log is opened, instead of losing entries.
+//! The `raft-log` crate frames and checksums each record. If a record extends past the end of the
+//! file, the crate assumes a torn write and truncates the log. A corrupt length field looks the
+//! same, and would silently lose entries. This encoding therefore stores each length twice, the
+//! second time inverted. If the copies disagree, opening the log reports corruption.
 
 use std::io::{self, Read, Write};
 

@@ -1,10 +1,10 @@
 //! The on-disk log, built on the `raft-log` crate. Votes and entries share one sequence of files.
 //! Each record has a checksum, and only the last file is ever modified.
 //!
-//! A torn record at the very end is dropped on opening, and logged with file and range. It cannot
-//! have been acknowledged: acknowledgements follow the fsync and the update of the sync mark. A log
-//! that ends before its mark is not opened. Corruption anywhere else is an error, and nothing is
-//! changed.
+//! Opening the log drops a torn record at the very end, and logs its file and byte range. This is
+//! safe, because a record is acknowledged only after it is synced. A separate file tracks how far
+//! the log has been synced, and opening fails if the log is shorter than that. Any other corruption
+//! is also an error, and leaves the files unchanged.
 
 use std::fs::{self, File};
 use std::io;
@@ -49,7 +49,7 @@ const BATCH_WAIT: Duration = Duration::from_micros(50);
 pub(super) struct DiskLog {
     log: RaftLog<LogTypes>,
     writes: Arc<Writes>,
-    /// End of the data passed to the writer, in bytes from the start of the log.
+    /// The byte offset of the end of the log, including records that are not on disk yet.
     end: u64,
 }
 
@@ -100,7 +100,7 @@ impl DiskLog {
         self.writes.failure()
     }
 
-    /// Runs `records`, which adds records to the write buffer, and remembers the log's new end.
+    /// Calls the closure `records` to add records to the write buffer, then updates `self.end`.
     fn record(
         &mut self,
         records: impl FnOnce(&mut RaftLog<LogTypes>) -> io::Result<Segment>,

@@ -87,7 +87,8 @@ pub enum LogError {
         /// The last entry at the synced position.
         synced_last: Option<u64>,
     },
-    /// Snapshots exist but the log is missing, so this server's vote is lost too.
+    /// Snapshots exist, but the log is missing. The log also stores this server's vote, so the vote
+    /// is lost too.
     #[error(
         "snapshots exist, but the raft log in {path} is missing; restore it, or {}",
         WIPE_ADVICE

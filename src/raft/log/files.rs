@@ -84,7 +84,7 @@ pub(super) struct Damage {
 }
 
 impl Damage {
-    /// Converts this description of an unreadable record to an error that names its file.
+    /// Converts this into a `LogError` that reports the file at `path` as damaged.
     pub(super) fn in_file(&self, path: &Path) -> LogError {
         LogError::Damaged {
             file: path.to_owned(),

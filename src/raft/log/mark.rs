@@ -1,13 +1,15 @@
 //! The sync mark: a file next to the log that records how much of the log is known to be on disk.
 //!
-//! A log truncated between two records looks complete, so the log alone cannot reveal a lost tail.
-//! The mark holds the synced position, in bytes since the log was created. It is written after each
-//! sync and before the write is acknowledged, but is not synced itself: after a power loss it may
-//! lag, but it is never ahead. A log that ends before the mark has lost acknowledged data.
+//! If a log is cut off between two records, it still looks complete. The mark reveals the loss: a
+//! log that ends before the mark is missing acknowledged data.
 //!
-//! The format is three big-endian `u64`, each followed by its complement: the position, the last
-//! entry's term, and its index plus one (zero if there is no entry). An invalid mark is ignored,
-//! because it is only an extra check.
+//! The mark is a byte offset, counted from the creation of the log. It is updated after each fsync
+//! of the log, before the write is acknowledged. The mark file itself is not synced. After a power
+//! loss the mark may therefore be too low, but never too high.
+//!
+//! The file holds three big-endian `u64` values: the byte offset, the last entry's term, and that
+//! entry's index plus one (zero if there is no entry). Each value is followed by its bitwise
+//! complement. An invalid file is ignored, because the mark is only an extra check.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -30,7 +32,7 @@ pub(super) struct Position {
     pub(super) last: Option<LogId>,
 }
 
-/// The open sync mark file, which records how much of the log is durable.
+/// A handle to the `synced` file, which records how much of the log is durable.
 #[derive(Debug)]
 pub(super) struct Mark {
     path: PathBuf,
@@ -75,8 +77,10 @@ impl Mark {
         Ok(mark)
     }
 
-    /// Records `position` as synced, without an fsync. Fails if the file has been unlinked: the log
-    /// was then deleted while the server was running, and further writes would be lost on exit.
+    /// Records that the log is durable up to `position`. This file itself is not synced.
+    ///
+    /// Fails if this file has been unlinked. That means that someone deleted the log while the
+    /// server was running, so further writes would be lost on exit.
     pub(super) fn set(&self, position: Position) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(

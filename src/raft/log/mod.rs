@@ -1,10 +1,10 @@
 //! Implements openraft's log storage. Votes and entries are stored on disk, or in memory for
 //! `-dev`.
 //!
-//! Calls from openraft share one lock that is never held across an await. Disk writes go to the
-//! log's own thread, which batches them into one fsync. Nothing is acknowledged before that fsync:
-//! a vote waits for it, and entries report it through openraft's callback. The commit index is
-//! written without fsync, because it only speeds up a restart.
+//! One mutex guards the log, and is never held across an await. A dedicated thread performs the
+//! disk writes, and batches them into one fsync. Nothing is acknowledged before that fsync. Saving
+//! a vote waits for the fsync. Appending entries returns early, and a callback tells openraft when
+//! they are durable. The commit index is not synced, because storing it only speeds up a restart.
 
 mod check;
 mod codec;
@@ -43,9 +43,9 @@ pub(super) use scan::Scan;
 
 pub use error::LogError;
 
-/// Maximum total size of the entries in one message to a peer; a larger entry is sent alone. Small
-/// enough for a slow peer to respond in time, and large enough that round trips do not limit a fast
-/// peer.
+/// Maximum total size of the entries in one message to a peer. An entry that exceeds this limit is
+/// sent alone. The limit is low enough for a slow peer to respond in time, and high enough that
+/// round trips do not hold back a fast peer.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// Receives the log's first failure.
@@ -108,7 +108,7 @@ impl LogStore {
         Ok(Self::new(kind))
     }
 
-    /// Opens the log in a store's journal.
+    /// Opens a log that is kept in `store`, such as a simulated disk, instead of in a directory.
     ///
     /// # Errors
     /// `Open`.
@@ -159,7 +159,8 @@ impl LogStore {
         std::future::pending().await
     }
 
-    /// Returns the receiver to pass to [`Self::failed`]. Holding it does not keep the log open.
+    /// Returns a receiver for the log's first write error, to pass to [`Self::failed`]. Holding the
+    /// receiver does not keep the log open.
     pub(super) fn failure(&self) -> io::Result<Option<Failure>> {
         Ok(match &*self.lock()? {
             Kind::Disk(log) => Some(log.failure()),
@@ -167,7 +168,8 @@ impl LogStore {
         })
     }
 
-    /// Watches whether a vote has been persisted since opening. Does not keep the log open.
+    /// Returns a receiver whose value becomes true when the log first persists a vote after being
+    /// opened. Holding the receiver does not keep the log open.
     pub(super) fn voted(&self) -> watch::Receiver<bool> {
         self.shared.voted.subscribe()
     }
@@ -270,15 +272,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 return Ok(());
             }
         }
-        // Yield, so that other tasks can queue writes and the next append carries a batch. Without
-        // this, openraft's core would run as soon as one write wakes it, and append that alone.
+        // Yield, so that other tasks can queue more writes and the next append is a batch.
+        // Otherwise openraft would wake for the first write and append only that entry.
         tokio::task::yield_now().await;
         Ok(())
     }
 
-    /// Truncates the log and waits until the truncation is durable. openraft may next install a
-    /// snapshot that extends past the truncated entries. If a crash then undid the truncation, the
-    /// log's start would lie after its end, and it could not be opened.
+    /// Truncates the log and waits until the truncation is durable.
+    ///
+    /// The wait matters because openraft may install a snapshot next, which can move the start of
+    /// the log past the truncated entries. If a crash then undid the truncation, the log would
+    /// start after its own end, and could not be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let synced = match &mut *self.lock()? {
             Kind::Disk(log) => wait_synced(log.truncate_after(last_log_id)?).boxed(),
@@ -303,8 +307,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-/// Purges the entries up to `upto` from a log on disk and syncs. Keeps everything else, in
-/// particular the vote. Blocks.
+/// Durably purges the entries up to `upto` from the log in `dir`. Everything else is kept,
+/// including the vote. This function blocks.
 ///
 /// # Errors
 /// See [`LogError`].

@@ -1,8 +1,8 @@
 //! Read-only access to an on-disk log, for inspecting the data of a stopped server.
 //!
-//! It makes two passes. The first finds the live records, since an appended entry may have been
-//! truncated or purged later. The second yields the entries one by one, so memory use does not
-//! depend on their size.
+//! The files are read twice. The first pass finds out which entries are still in the log, because a
+//! later record can truncate or purge an earlier entry. The second pass yields those entries one at
+//! a time, so memory use does not depend on their size.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,8 +26,8 @@ pub(in crate::raft) struct Scan {
     pub(in crate::raft) owner: Option<RaftId>,
     /// The last vote.
     pub(in crate::raft) vote: Option<Vote>,
-    /// The last entry recorded as committed. That record is written without an fsync, so later
-    /// entries may be committed too.
+    /// The last entry that the log marks as committed. The commit index is saved without an fsync
+    /// and may be out of date, so later entries may be committed too.
     pub(in crate::raft) committed: Option<LogId>,
     /// The last entry that was purged.
     pub(in crate::raft) purged: Option<LogId>,
@@ -48,7 +48,8 @@ impl Scan {
         let mut torn = None;
         walk(dir, |file, number, read| {
             match read {
-                // A torn record must be the last. A record after it means that data is missing.
+                // Only the last record of the log may be partly written. If a valid record follows,
+                // data is missing.
                 Ok(_) if torn.is_some() => return torn.take().map_or(Ok(()), Err),
                 Ok(record) => scan.apply((file.begin, number), record),
                 Err(damage) if damage.is_torn => torn = Some(damage.in_file(&file.path)),
@@ -140,8 +141,10 @@ impl Scan {
     }
 }
 
-/// Visits every record of every log file, along with its number in that file. Avoids the `raft-log`
-/// crate's reader, which creates a lock file and so fails on a read-only file system.
+/// Calls `visit` for each record in each log file, passing the record's number within the file.
+///
+/// The `raft-log` crate has its own reader, but that reader creates a lock file and so fails on a
+/// read-only file system.
 fn walk(
     dir: &Path,
     mut visit: impl FnMut(&LogFile, u64, Result<Record, Damage>) -> Result<(), LogError>,

@@ -1,8 +1,10 @@
-//! The type parameters of the `raft-log` crate, and how the result of a write is reported.
+//! Defines the types that the `raft-log` crate is generic over, including the callback that reports
+//! the result of a write.
 //!
-//! The library writes on its own thread, which exits at the first failed write or fsync. A later
-//! fsync cannot recover the data that a failed fsync lost, so nothing more is written. The first
-//! failure and its file are reported to all current and future waiters, and the process must exit.
+//! `raft-log` writes on its own thread, which exits at the first failed write or fsync. Nothing
+//! more is written, because a later fsync cannot recover the data that a failed fsync lost. All
+//! pending and future writes get that first error, which names the affected file. The process must
+//! then exit.
 
 use std::io;
 use std::path::PathBuf;
@@ -67,7 +69,8 @@ impl Writes {
         self.failure.send_if_modified(|first| {
             let is_first = first.is_none();
             first.get_or_insert_with(|| {
-                // The error names the newest log file, or the directory if listing it fails.
+                // Name the newest log file in the error message. If the directory cannot be listed,
+                // name the directory instead.
                 let file = files::newest(&self.dir).unwrap_or_else(|_| self.dir.clone());
                 let hint = remedy(error);
                 format!(
@@ -82,8 +85,8 @@ impl Writes {
     }
 }
 
-/// The callback that reports a write as durable. If the writer thread exits and drops the callback,
-/// it reports a failure instead, so that openraft does not wait forever.
+/// Reports that a write is durable. If the writer thread exits, this callback is dropped without
+/// being called. Dropping it reports a failure, so that openraft does not wait forever.
 pub(super) struct WriteCallback {
     waiter: Option<Waiter>,
     /// The position that is durable after this write; `None` if no sync was requested.

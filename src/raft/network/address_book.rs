@@ -1,9 +1,11 @@
 //! Tracks peers whose address differs from their address in the raft configuration.
 //!
-//! openraft keeps using a connection's original address after the configuration changes. And if a
-//! majority has moved (all servers may get new addresses at once), no configuration change can
-//! commit. So new addresses are recorded here and looked up before each send. A wrong address does
-//! no harm: the receiver rejects messages meant for another raft id.
+//! Updating the raft configuration is not enough when a peer moves, for two reasons. First,
+//! openraft keeps using the address that a connection was created with. Second, the update cannot
+//! commit if a majority of the servers have moved at once.
+//!
+//! New addresses are therefore recorded here, and looked up before each send. A wrong address does
+//! no harm, because a node rejects messages meant for another raft id.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -11,8 +13,9 @@ use std::sync::{PoisonError, RwLock};
 
 use crate::types::RaftId;
 
-/// Maximum number of former addresses kept per peer. At the limit the set is cleared, and
-/// connections to those addresses are no longer redirected.
+/// Maximum number of old addresses to remember per peer. Messages for an old address are redirected
+/// to the peer's current address. When the limit is reached, all of the peer's old addresses are
+/// forgotten.
 const FORMER_ADDRESSES_MAX: usize = 64;
 
 /// New addresses by raft id.

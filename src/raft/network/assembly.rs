@@ -1,8 +1,8 @@
 //! Reassembles a snapshot that the leader sends in pieces.
 //!
-//! Only one snapshot is assembled at a time. The first piece of another snapshot replaces it,
-//! because its sender is the leader now. Memory grows with the pieces received, never with the
-//! announced size.
+//! Only one snapshot is assembled at a time. If another transfer starts, its sender is the current
+//! leader, so the unfinished snapshot is discarded. The buffer grows as data arrives; it is never
+//! preallocated from the size that the sender claims.
 
 use std::time::Duration;
 
@@ -41,7 +41,8 @@ pub(super) enum Progress {
 }
 
 impl Assembly {
-    /// Adds a piece. A piece at the wrong offset is ignored, and the result says where to continue.
+    /// Appends one piece to the snapshot being received. A piece with the wrong offset is ignored,
+    /// and the result tells the sender which offset to continue from.
     ///
     /// # Errors
     /// A message that names the limit that the snapshot exceeds.

@@ -82,14 +82,18 @@ pub(in crate::raft) struct Client {
     shared: Connector,
     target: RaftId,
     peer: Peer,
-    /// Approximates when this node became leader, because openraft creates new clients then.
+    /// When this client was created. openraft creates new clients when a node becomes leader, so
+    /// this is roughly the start of this node's leadership.
     began: Instant,
     is_for_heartbeats: bool,
 }
 
 impl Client {
-    /// Probes a silent leader. Returns `true` if the request fails or the node reports that it is
-    /// no longer the leader. Returns `false` on a timeout, because the leader may just be slow.
+    /// Checks on a leader whose heartbeats have stopped, by sending it a request.
+    ///
+    /// Returns `true` if the request fails, for example because the connection is refused, or if
+    /// the peer replies that it no longer leads. Returns `false` on a timeout, because the leader
+    /// may just be slow.
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
         // Probe with a pre-vote request that claims an empty log. No node votes for such a
         // candidate, so the probe has no side effects.
@@ -146,8 +150,9 @@ impl Client {
         }
     }
 
-    /// Sends a snapshot in pieces. Each response reports how many bytes the peer has, which is the
-    /// offset of the next piece. Fails the second time that the offset does not advance.
+    /// Sends a snapshot in pieces. Each response says how many bytes the peer has, and the next
+    /// piece starts there. One response that shows no progress is tolerated; a second fails the
+    /// transfer.
     async fn send_pieces(
         &self,
         transfer: Transfer,

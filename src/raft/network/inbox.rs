@@ -56,8 +56,9 @@ impl Inbox {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The earliest time at which this node may vote. Before a restart it may have acknowledged a
-    /// leader whose read lease is still valid.
+    /// Returns the earliest time at which this node may vote. A restarted node must wait, because a
+    /// leader may still be serving reads under a lease that this node acknowledged before the
+    /// restart.
     pub(in crate::raft) const fn votes_from(&self) -> Instant {
         self.votes_from
     }
@@ -111,10 +112,12 @@ impl Inbox {
         encode(&reply).map_err(malformed)
     }
 
-    /// Delays a vote request after a restart, until the previous leader's read lease has expired.
-    /// Two kinds of request cannot violate that lease and skip the wait. A candidate with an empty
-    /// log gets no vote anyway. In a leadership transfer, the leader has already given up its
-    /// lease.
+    /// Delays a vote request if this node has just restarted. The previous leader may still be
+    /// serving reads under its lease, so no new leader may be elected yet.
+    ///
+    /// Two kinds of request are safe and skip the wait. The first comes from a candidate with an
+    /// empty log, which gets no vote anyway. The second is part of a leadership transfer, in which
+    /// the leader has already given up its lease.
     async fn await_vote(&self, rpc: &VoteRequest<TypeConfig>) {
         if rpc.last_log_id.is_some() && !rpc.leadership_transfer {
             sleep_until(self.votes_from).await;

@@ -84,8 +84,8 @@ pub(super) fn encode(message: &impl Serialize) -> Result<Bytes, String> {
     Ok(bytes.into())
 }
 
-/// Decodes a message. postcard reads from the given slice, so a false length cannot cause a large
-/// allocation.
+/// Decodes a message. A forged length field cannot cause a large allocation, because postcard reads
+/// only from the given slice.
 ///
 /// # Errors
 /// A description of the failure, if the message is malformed or too large.

@@ -46,8 +46,9 @@ pub enum TransportError {
     /// No response before the deadline.
     #[error("peer did not answer in time")]
     TimedOut,
-    /// The peer rejected the message: it belongs to another cluster, has a different raft id, or
-    /// refuses to take part in the sender's attempt to bootstrap a cluster.
+    /// The peer rejected the message. The peer may be in another cluster, or may not have the raft
+    /// id that the message is addressed to. It may also have declined to bootstrap a cluster with
+    /// the sender.
     #[error("peer refused the message: {reason}")]
     Refused {
         /// The reason that the peer gave.

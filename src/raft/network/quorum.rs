@@ -1,9 +1,9 @@
 //! Detects that this node, as leader, has lost contact with its quorum.
 //!
-//! In openraft a leader steps down only when it sees a higher term. A leader that can send but not
-//! receive would therefore suppress elections forever. So after twice the lease duration without a
-//! quorum, it alternates between pausing its heartbeats, which lets the other voters elect a new
-//! leader, and sending them again.
+//! In openraft, a leader steps down only when it sees a higher term. If a leader can send but not
+//! receive, its heartbeats would prevent elections forever. A leader therefore pauses its
+//! heartbeats when no quorum has responded for twice the lease duration. This lets the other voters
+//! elect a new leader. While the quorum stays lost, pauses alternate with periods of heartbeats.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -40,7 +40,9 @@ impl Quorum {
         self.since_quorum_ack(began) > self.timers.contact_timeout()
     }
 
-    /// Whether this node, leader since `began`, may send heartbeats now.
+    /// Whether this leader may send heartbeats now. A leader without a quorum pauses them from time
+    /// to time, so that the other voters can elect a new leader. `began` is when this node became
+    /// leader.
     pub(super) fn may_send_heartbeat(&self, began: Instant) -> bool {
         sends_heartbeats_after(self.since_quorum_ack(began), self.timers)
     }

@@ -96,7 +96,8 @@ pub(in crate::raft) fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, State), Sna
     read_body(version, rest).map_err(|error| damaged(&error.to_string()))
 }
 
-/// The body of [`VERSION_AUTOPILOT`], which is also a prefix of the body in later versions.
+/// The fields of a snapshot in format [`VERSION_AUTOPILOT`]. Later formats start with the same
+/// fields.
 type WithAutopilot = (SnapshotMeta, State, Removals, Autopilot);
 
 fn read_body(version: u16, body: &[u8]) -> Result<(SnapshotMeta, State), postcard::Error> {

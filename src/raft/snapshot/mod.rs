@@ -57,8 +57,9 @@ pub enum SnapshotError {
         /// The cause.
         reason: String,
     },
-    /// Entries are missing between the newest readable snapshot and the start of the log. Unless a
-    /// newer snapshot file is put back, this server must be wiped and rejoin the cluster.
+    /// Entries are missing between the newest readable snapshot and the start of the log. The
+    /// operator must either put back a newer snapshot file, or wipe this server and let it rejoin
+    /// the cluster.
     #[error(
         "the raft log in {} begins after index {purged} and no snapshot in {dir} covers it{}; \
          restore the snapshot file, or empty the whole data directory to rejoin as a new server \
@@ -208,7 +209,8 @@ impl SnapshotStore {
     }
 }
 
-/// Writes a snapshot into a directory, replacing any that ends at the same entry. Blocks.
+/// Writes a snapshot file into `dir`. An existing snapshot with the same last log entry is
+/// overwritten. This function blocks.
 ///
 /// # Errors
 /// `Io` or `Encode`; existing snapshots are untouched.
@@ -227,8 +229,8 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> S
     }
 }
 
-/// Returns the snapshot that [`SnapshotStore::open`] would use, and the corrupt files. Changes
-/// nothing.
+/// Finds the newest valid snapshot like [`SnapshotStore::open`], but without modifying the
+/// directory. Also returns the paths of the corrupt files that it skipped.
 ///
 /// # Errors
 /// `Io`, or `Gap` if entries are missing between the snapshot and the log.
