@@ -18,8 +18,10 @@ pub struct Step {
     pub answer: Answer,
 }
 
-/// Handles a bootstrap message. `view.ledger` must match the state on disk, and nothing else may
-/// write that state until the returned step has been carried out.
+/// Handles a bootstrap request from another server.
+///
+/// `view.ledger` must match the bootstrap state on disk. Nothing else may write that state until
+/// the caller has carried out the returned `Step`.
 pub fn answer(view: &View, message: &Message) -> Step {
     let (write, says) = match message {
         Message::Ask => (None, Says::Noted),
@@ -54,8 +56,9 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
         Some(why) => (None, Says::No { cluster, why }),
         None if view.ledger.bound() == Some(proposal) => (None, yes),
         None => {
-            // This server may still hold a promise for an earlier attempt by the same proposer.
-            // Release it: a proposer retries only after its previous attempt was aborted.
+            // This server may have promised to support an earlier attempt by the same proposer.
+            // That promise no longer binds, because a proposer retries only after aborting its
+            // previous attempt.
             let free = match view.ledger.bound() {
                 Some(earlier) => view.ledger.with_over(earlier.ballot),
                 None => view.ledger.clone(),
@@ -79,8 +82,9 @@ fn reason_to_decline(view: &View, proposal: &Proposal) -> Option<No> {
     state_conflict(view, proposal).or_else(|| config_conflict(view, proposal))
 }
 
-/// Returns a reason to decline a bootstrap proposal, based on the state on disk: this server is in
-/// a cluster, takes part in another proposal, or has already refused this one.
+/// Checks a proposal for a new cluster against the state on disk. Returns a reason to decline if
+/// this server is already in a cluster, is busy with another proposal, or has withdrawn its support
+/// from this proposal.
 fn state_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     match view.ledger.seat() {
         Seat::Blank => None,
@@ -135,9 +139,11 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
         .is_some_and(|(proposer, peer)| peer.server.raft_id == proposer.raft_id)
 }
 
-/// Reports what this server knows about a bootstrap proposal (rule 9 of `src/docs/one-cluster.md`).
-/// If this server is a proposed member and has not promised its support, it records that it never
-/// will. That ends the proposal, which needs every member's promise.
+/// Reports what this server knows about a proposal for a new cluster (rule 9 of
+/// `src/docs/one-cluster.md`).
+///
+/// Answering can abort the proposal, which needs the agreement of every proposed voter. If this
+/// server is a proposed voter and has not agreed yet, it records that it will never agree.
 fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     let ledger = &view.ledger;
     match ledger.seat() {
@@ -155,7 +161,7 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
         }
         _ if ledger.is_over(proposal.ballot) => (None, Fate::Dead),
         _ if !may_abort(view, proposal) => (None, Fate::Unbound),
-        // This server is permanently in another cluster, so it will never promise this proposal.
+        // This server has joined another cluster for good, so it will never support the proposal.
         Seat::Member(_) => (None, Fate::Dead),
         _ if !ledger.has_room(proposal.ballot.proposer, knows_proposer(view, proposal)) => {
             (None, Fate::Unbound)
@@ -164,10 +170,12 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     }
 }
 
-/// Whether this server may abort a bootstrap proposal by declaring that it will never support it.
-/// Only the proposed voters other than the proposer may. A server that has lost its [`Ledger`] may
-/// not, because it may have forgotten a promise. Nor may one whose raft node has just committed a
-/// new cluster's first entry.
+/// Whether this server may abort a proposal for a new cluster by declaring that it will never
+/// agree. Only a proposed voter may do so, and not in these cases:
+///
+/// - It made the proposal itself.
+/// - It has lost its bootstrap state (the [`Ledger`]), so it may have forgotten that it agreed.
+/// - Its raft node has just committed the first entry of a new cluster.
 fn may_abort(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
     let has_committed =
@@ -179,8 +187,9 @@ fn may_abort(view: &View, proposal: &Proposal) -> bool {
         && !has_committed
 }
 
-/// Handles `Over`: releases this server from an aborted bootstrap proposal, unless raft has already
-/// committed the proposal (rules 8 and 9 of `src/docs/one-cluster.md`).
+/// Handles `Over`, which announces that a bootstrap attempt was aborted. Frees this server to take
+/// part in another attempt. Does nothing if the new cluster has already committed an entry on this
+/// server (rules 8 and 9 of `src/docs/one-cluster.md`).
 fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     let bound = view.ledger.bound()?;
     let is_concerned =

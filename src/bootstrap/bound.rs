@@ -1,5 +1,8 @@
-//! Resolves a stalled bootstrap proposal that this server is *bound* to (has made or promised to
-//! support), so that no promise blocks forever. Implements [rule 9](crate::docs::one_cluster).
+//! Completes or aborts a stalled attempt to bootstrap a cluster.
+//!
+//! A server that proposes a cluster, or promises to support it, is *bound*: it cannot take part in
+//! another attempt. This module keeps such a server from waiting forever, and implements [rule
+//! 9](crate::docs::one_cluster).
 //!
 //! The proposed cluster can commit its first entry only if a quorum of its members (the initial
 //! voters) accept its raft messages. When the proposer stops responding, a member may *refuse* the
@@ -9,8 +12,8 @@
 //! never commit, whichever servers return later. If instead a quorum has accepted raft messages,
 //! too few members remain to stop the cluster, so they may withdraw their refusals.
 //!
-//! A single member that has not promised and never will also aborts the proposal, because raft is
-//! initialised only after every member has promised.
+//! Raft is initialised only after every member has promised its support. So a member that has not
+//! promised yet can abort the proposal alone, by declaring that it never will.
 
 use crate::types::{NodeName, RaftId};
 
@@ -19,8 +22,8 @@ use super::{Change, Decision, Fate, Proposal, Question, Raft, Seat, View, Waitin
 /// One way to resolve a bootstrap proposal; `None` if it does not apply.
 type Rule = fn(&Case<'_>) -> Option<Decision>;
 
-/// Returns the next step for a server that has made or promised an unresolved bootstrap proposal,
-/// and `None` for any other server.
+/// Returns the next step if this server is taking part in an unfinished bootstrap attempt, as
+/// proposer or supporter. Returns `None` otherwise.
 pub(super) fn decide(view: &View) -> Option<Decision> {
     let (proposal, has_only_promised, has_refused) = match view.ledger.seat() {
         Seat::Promised { proposal, refused } => (proposal, true, *refused),
@@ -60,8 +63,8 @@ fn committed(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Releases this server from the bootstrap proposal if a member reports that it can never commit,
-/// or so many members have refused it that no quorum remains.
+/// Gives up on a proposed cluster that can never form. Either a proposed voter has reported that
+/// the attempt is over, or so many voters have withdrawn their support that no quorum remains.
 fn dead(case: &Case<'_>) -> Option<Decision> {
     let refusals = case.count(Fate::Refused) + usize::from(case.has_refused);
     let is_dead = case.count(Fate::Dead) > 0 || refusals >= case.proposal.blocking();
@@ -71,9 +74,11 @@ fn dead(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Withdraws this server's refusal of a bootstrap proposal once the new cluster has committed, or a
-/// quorum of its members has accepted raft messages. The refusal can then no longer abort the
-/// proposal, and would only keep this server out of the cluster.
+/// Supports a proposed cluster again after this server has tried to abort it by refusing its raft
+/// messages.
+///
+/// Applies once the cluster has committed an entry, or a quorum of its voters has started raft.
+/// Refusing can then no longer stop the cluster, and would only keep this server out.
 fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     if !case.has_refused {
         return None;
@@ -92,9 +97,10 @@ fn join(case: &Case<'_>) -> Option<Decision> {
         .then_some(Decision::Join(case.proposal.cluster))
 }
 
-/// Asks the other proposed voters what became of a bootstrap proposal, once it is overdue. Asking
-/// sooner could abort a healthy proposal: a server that is asked before it has received `Prepare`
-/// records that it will never support the proposal.
+/// Asks the other proposed voters for the outcome of a bootstrap attempt that is taking too long.
+///
+/// Asking sooner could abort a healthy attempt. If the question reaches a voter before `Prepare`
+/// does, that voter records that it will never support the attempt.
 fn ask(case: &Case<'_>) -> Option<Decision> {
     if !case.view.is_overdue {
         return Some(Decision::Wait(in_progress(case.proposal)));
@@ -127,8 +133,9 @@ impl Case<'_> {
         self.view.own.server.raft_id
     }
 
-    /// The other members and the bootstrap proposal status that each reported: `None` if not
-    /// queried yet, `Some(None)` if the member did not respond.
+    /// Returns each of the other proposed voters with what it reported about the bootstrap attempt.
+    /// The report is `None` if the voter has not been asked yet, and `Some(None)` if it did not
+    /// respond.
     fn others(&self) -> impl Iterator<Item = (&super::Server, Option<Option<Fate>>)> {
         self.proposal
             .others(self.own())

@@ -31,8 +31,8 @@ pub enum Decision {
     Initialize(Proposal),
     /// Query these servers, then decide again with their responses.
     Ask(Vec<Question>),
-    /// Propose a new cluster: generate its id, and begin a [`Tally`](super::Tally) with this draft
-    /// to count the responses (rule 6 of `src/docs/one-cluster.md`).
+    /// Propose a new cluster (rule 6 of `src/docs/one-cluster.md`). The caller generates a cluster
+    /// id, then starts a [`Tally`](super::Tally) to count the servers that agree.
     Propose(Draft),
     /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1 of
     /// `src/docs/one-cluster.md`).
@@ -54,8 +54,8 @@ pub enum Change {
     /// This server refuses the attempt to bootstrap this cluster, because the proposer does not
     /// respond (rule 9 of `src/docs/one-cluster.md`).
     Refused(ClusterId),
-    /// This server withdraws its refusal to bootstrap this cluster, because refusals can no longer
-    /// abort the attempt (rule 9 of `src/docs/one-cluster.md`).
+    /// This server accepts the proposed cluster again. It had refused the cluster in order to abort
+    /// the bootstrap, but it is now too late to abort (rule 9 of `src/docs/one-cluster.md`).
     Lifted(ClusterId),
     /// The attempt to bootstrap this cluster can never succeed, so this server is released from it
     /// (rule 9 of `src/docs/one-cluster.md`).
@@ -77,8 +77,8 @@ pub struct Question {
 pub struct Draft {
     /// The members, this server among them, in ascending order of node id.
     pub members: Vec<Server>,
-    /// The servers to send `Prepare` to, whether proposed as members or not: all other servers that
-    /// are [blank](Standing::Blank) (in no cluster or bootstrap attempt).
+    /// The servers to send `Prepare` to. These are all peers that are [in no cluster or bootstrap
+    /// attempt](Standing::Blank), even peers that are not in `members`.
     pub ask: Vec<Server>,
 }
 
@@ -115,9 +115,11 @@ fn lost(view: &View) -> Option<Decision> {
         .then_some(Decision::Wait(Waiting::LedgerLost))
 }
 
-/// Records on disk that a cluster exists, so that this server never bootstraps a second one (rule 1
-/// of `src/docs/one-cluster.md`). The record is permanent, so it requires a report from one of that
-/// cluster's own members. A second-hand report counts only while it is current.
+/// Records on disk that a cluster exists, so that this server never bootstraps a second cluster
+/// (rule 1 of `src/docs/one-cluster.md`).
+///
+/// The record is permanent, so it is written only if a server of that cluster reported it. A
+/// second-hand report also prevents a bootstrap, but is not saved.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -129,9 +131,9 @@ fn remember(view: &View) -> Option<Decision> {
         })
 }
 
-/// Resumes what the persisted state requires: serving as a member, wiping an aborted bootstrap
-/// proposal's raft state, or initialising raft as the proposer (rules 8 and 9 of
-/// `src/docs/one-cluster.md`).
+/// Continues from the state on disk (rules 8 and 9 of `src/docs/one-cluster.md`). A cluster member
+/// keeps serving. After an aborted bootstrap, the leftover raft state is deleted. After a
+/// successful proposal, the proposer initialises raft.
 fn resume(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
@@ -177,9 +179,9 @@ fn ask(view: &View) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// Rule 3 of `src/docs/one-cluster.md`: waits while servers have different `bootstrap_expect`
-/// values. As in Consul, a peer with `-bootstrap` conflicts with every value. That peer itself
-/// skips this check (rule 10).
+/// Waits while servers have different `bootstrap_expect` values (rule 3 of
+/// `src/docs/one-cluster.md`). As in Consul, a peer started with `-bootstrap` also counts as a
+/// mismatch. The check is skipped if this server was started with `-bootstrap` (rule 10).
 fn mismatch(view: &View) -> Option<Decision> {
     let own = view.own.expectation;
     if own == Expectation::Alone {
@@ -231,9 +233,10 @@ fn too_few(view: &View) -> Option<Decision> {
     (!is_enough).then_some(Decision::Wait(Waiting::Servers { here, expect }))
 }
 
-/// Rule 5 of `src/docs/one-cluster.md`: waits until more than half of all servers that may exist
-/// have reported that they are [free to bootstrap](Standing::Blank). With
-/// [`Safety::Strict`](super::Safety::Strict), all of them must have.
+/// Waits until a majority of servers report that they are [free to bootstrap](Standing::Blank)
+/// (rule 5 of `src/docs/one-cluster.md`). By default, each unreached `retry_join` address counts
+/// towards the total, because it may be a server. [`Safety::Strict`](super::Safety::Strict)
+/// requires all servers instead of a majority.
 fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
@@ -283,9 +286,11 @@ fn propose(view: &View) -> Decision {
     Decision::Propose(Draft { members, ask })
 }
 
-/// The candidates for initial membership: this server and the others that are
-/// [free to bootstrap](Standing::Blank). Those with the same `bootstrap_expect` come first, then,
-/// as in Consul, those without that setting. Each part is sorted by node id.
+/// Returns the servers that could be a new cluster's initial voters: this server, and the peers
+/// that are [free to bootstrap](Standing::Blank).
+///
+/// Servers that share this server's `bootstrap_expect` come first. Servers without the setting
+/// follow; Consul accepts them too. Each group is sorted by node id.
 fn candidates(view: &View) -> impl Iterator<Item = &Server> {
     let without_setting: BTreeSet<&Server> = view
         .blank()

@@ -13,18 +13,19 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ballot, Proposal, Server, Standing};
 
-/// Maximum number of existing clusters to record. A server that knows of two already joins neither,
-/// so a small limit is enough.
+/// Maximum number of existing clusters to record. A small limit is enough: as soon as a server
+/// knows of two clusters, it refuses to join any.
 const KNOWN_CLUSTERS_MAX: usize = 8;
 
 /// Maximum number of servers whose aborted bootstrap attempts are recorded. Keeps a peer that
 /// forges server ids from filling the disk.
 const PROPOSERS_MAX: usize = 1024;
 
-/// A lower limit than `PROPOSERS_MAX`, for proposing servers that are not in the gossip member
-/// list. Their ids may be forged, so they must not cause unlimited disk writes or crowd out real
-/// servers. The value is far above the number of real proposers that ever disappear from a
-/// deployment.
+/// Replaces `PROPOSERS_MAX` when an aborted bootstrap attempt comes from a server that gossip does
+/// not list. Such a server's id may be forged. The lower limit bounds the disk writes that
+/// forgeries cause, and leaves room for real servers.
+///
+/// A real proposer can also disappear from gossip, but far fewer than this many ever do.
 const UNKNOWN_PROPOSERS_MAX: usize = 64;
 
 /// A server's persistent bootstrap state. The agent writes it atomically and syncs it before acting
@@ -36,9 +37,9 @@ const UNKNOWN_PROPOSERS_MAX: usize = 64;
 pub struct Ledger {
     form: Form,
     seat: Seat,
-    /// Existing clusters that this server learned of from their own members. They keep it from
-    /// bootstrapping another (rule 1 of `src/docs/one-cluster.md`). Empty once this server is in a
-    /// cluster.
+    /// Clusters that are known to exist, because one of their servers said so. While this set has
+    /// an entry, this server does not bootstrap a new cluster (rule 1 of
+    /// `src/docs/one-cluster.md`). Cleared when this server joins a cluster.
     heard: BTreeSet<ClusterId>,
     /// For each proposing server, the round number of its last bootstrap attempt that is known to
     /// be aborted. All its earlier rounds are over too.
@@ -64,16 +65,17 @@ pub enum Seat {
     /// This server has promised to support another server's proposal for a new cluster (rule 7 of
     /// `src/docs/one-cluster.md`).
     Promised {
-        /// The promised bootstrap proposal. This server is not necessarily one of its members.
+        /// The proposal that this server supports. It need not list this server as a voter.
         proposal: Proposal,
-        /// This server refused the bootstrap proposal because the proposer stopped responding
-        /// (rule 9 of `src/docs/one-cluster.md`), and rejects its raft messages until it has
-        /// committed elsewhere. Only the proposal's members can refuse.
+        /// Whether this server has withdrawn its support because the proposer stopped responding
+        /// (rule 9 of `src/docs/one-cluster.md`). It then rejects the new cluster's raft messages,
+        /// unless the cluster commits an entry without it. Only a proposed voter can withdraw.
         refused: bool,
     },
-    /// Raft has started for this bootstrap proposal, but is not known to have committed an entry.
-    /// The proposer enters this state before `initialize` (rule 8 of `src/docs/one-cluster.md`),
-    /// other members on the first raft message.
+    /// Raft has started for the proposed cluster, but no entry is known to be committed. The
+    /// proposer enters this state before it calls raft's `initialize` (rule 8 of
+    /// `src/docs/one-cluster.md`). The other voters enter it when they receive their first raft
+    /// message.
     Founding(Proposal),
     /// The bootstrap proposal was aborted after raft had started. Its raft state must be deleted
     /// before the server does anything else.
@@ -88,8 +90,11 @@ impl Ledger {
         &self.seat
     }
 
-    /// The cluster this server belongs to, once it is known to have committed. Gossip announcements
-    /// and frames on the server port carry only this id, never the id of an uncommitted proposal.
+    /// Returns the id of this server's cluster, or `None` until that cluster is known to have
+    /// committed an entry.
+    ///
+    /// Gossip and frames on the server port use this id, so they never name a cluster that is only
+    /// proposed.
     pub const fn cluster(&self) -> Option<ClusterId> {
         match self.seat {
             Seat::Member(cluster) => Some(cluster),
@@ -97,8 +102,10 @@ impl Ledger {
         }
     }
 
-    /// The cluster that raft was started for, committed or not. The envelope of each raft message
-    /// carries this id, and `cluster().is_some()` to indicate whether the cluster has committed.
+    /// Returns the id of the cluster that raft was started for, even if no entry is committed yet.
+    ///
+    /// Every raft message is sent with this id. A separate flag, `cluster().is_some()`, tells the
+    /// receiver whether the cluster has committed an entry.
     pub const fn raft_cluster(&self) -> Option<ClusterId> {
         match &self.seat {
             Seat::Member(cluster) => Some(*cluster),
@@ -112,7 +119,8 @@ impl Ledger {
         &self.heard
     }
 
-    /// The unresolved bootstrap proposal that this server has made or promised, if any.
+    /// Returns the proposal for a new cluster that this server is currently taking part in, as
+    /// proposer or supporter.
     pub const fn bound(&self) -> Option<&Proposal> {
         match &self.seat {
             Seat::Preparing(proposal)
@@ -145,10 +153,11 @@ impl Ledger {
         }
     }
 
-    /// Returns the updated ledger after a restart, or `None` if nothing changes. A bootstrap
-    /// proposal that was still collecting promises is aborted, because the responses were held only
-    /// in memory (rule 9 of `src/docs/one-cluster.md`). The caller writes the result before it
-    /// sends any message.
+    /// Returns the state to write after a restart, or `None` if nothing changes. The caller must
+    /// write it before sending any message.
+    ///
+    /// If this server was collecting responses to its proposal for a new cluster, the proposal is
+    /// aborted. The responses were held only in memory (rule 9 of `src/docs/one-cluster.md`).
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
             Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
@@ -175,8 +184,8 @@ impl Ledger {
         }
     }
 
-    /// Moves this server and its data to a new, committed cluster, when an operator recovers from a
-    /// lost quorum. Returns `None` if raft never started on this server, as there is no data to
+    /// Makes this server a member of the new cluster `cluster`. Used when an operator recovers from
+    /// a lost quorum. Returns `None` if raft never started on this server, as there is no data to
     /// recover.
     ///
     /// The caller must check that the old cluster had committed an entry, and must rewrite raft's
@@ -229,8 +238,8 @@ impl Ledger {
         })
     }
 
-    /// Records or withdraws this server's refusal of the bootstrap proposal that it promised
-    /// (rule 9 of `src/docs/one-cluster.md`).
+    /// Sets whether this server has withdrawn its support from a proposed cluster (rule 9 of
+    /// `src/docs/one-cluster.md`). Has no effect unless the state is `Promised`.
     pub(super) fn with_refusal(&self, refused: bool) -> Self {
         match &self.seat {
             Seat::Promised { proposal, .. } => self.with_seat(Seat::Promised {
@@ -254,8 +263,9 @@ impl Ledger {
         next
     }
 
-    /// Records that a bootstrap proposal and all earlier ones of its proposer are aborted. If this
-    /// server was taking part in one of them, it is released, and must next wipe any raft state.
+    /// Marks the bootstrap attempt `ballot` as aborted, along with the same proposer's earlier
+    /// attempts. If this server was taking part in any of them, it drops out. If it had already
+    /// started raft, it must next delete the raft state.
     pub(super) fn with_over(&self, ballot: Ballot) -> Self {
         let mut next = self.clone();
         let round = next.over.entry(ballot.proposer).or_insert(0);

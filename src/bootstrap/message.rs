@@ -14,15 +14,15 @@ use super::{Ballot, Expectation, Proposal};
 pub enum Message {
     /// Asks for the receiver's bootstrap state.
     Ask,
-    /// Queries a member of this bootstrap proposal for the proposal's status. Sent by servers that
-    /// are waiting for its outcome (rule 9 of `src/docs/one-cluster.md`). A member that has not
-    /// promised records that it never will, and responds with [`Fate::Dead`].
+    /// Asks a proposed voter what became of this proposal for a new cluster (rule 9 of
+    /// `src/docs/one-cluster.md`). If the voter has not agreed to the proposal yet, it records that
+    /// it will never agree, and responds with [`Fate::Dead`].
     AskAbout(Proposal),
-    /// Asks the receiver for a promise to support this proposal for a new cluster, and no other
-    /// until this one ends (rules 6 and 7 of `src/docs/one-cluster.md`).
+    /// Asks the receiver to support this proposal for a new cluster. By agreeing, the receiver
+    /// promises to decline competing proposals (rules 6 and 7 of `src/docs/one-cluster.md`).
     Prepare(Proposal),
-    /// This bootstrap proposal and all earlier ones of the same proposer are over and can never
-    /// commit (rules 8 and 9 of `src/docs/one-cluster.md`).
+    /// Announces that this bootstrap attempt was aborted and can never form a cluster. The same
+    /// holds for the proposer's earlier attempts (rules 8 and 9 of `src/docs/one-cluster.md`).
     Over(Ballot),
 }
 
@@ -52,10 +52,10 @@ pub enum Standing {
 pub enum Fate {
     /// This server is not taking part in the bootstrap proposal and does not know its outcome.
     Unbound,
-    /// This server has made or promised the bootstrap proposal and is waiting for its outcome.
+    /// This server proposed the cluster or agreed to it, and is waiting for the outcome.
     Pending,
-    /// This server promised to support the proposed cluster, but later refused it. It rejects that
-    /// cluster's raft messages until the cluster has committed an entry without it.
+    /// This server agreed to the proposed cluster, then withdrew its support. It rejects the
+    /// cluster's raft messages until the other voters have committed an entry.
     Refused,
     /// This member has started raft for the bootstrap proposal.
     Founding,
@@ -88,9 +88,9 @@ pub enum Says {
     Yes {
         /// The cluster id of the accepted proposal.
         cluster: ClusterId,
-        /// The responder's count of the servers that may exist, including unreached join addresses.
-        /// The proposer uses it to work out how many promises it needs (rule 5 of
-        /// `src/docs/one-cluster.md`).
+        /// How many servers the responder thinks may exist, counting `retry_join` addresses that it
+        /// has not reached. The proposer uses this total to work out how many servers must agree
+        /// (rule 5 of `src/docs/one-cluster.md`).
         electorate: u64,
     },
     /// The server declines a `Prepare`.
@@ -111,7 +111,7 @@ pub enum No {
     /// This bootstrap proposal, or a later round from the same proposer, was already aborted.
     #[error("the proposal was already aborted")]
     Over,
-    /// The server promised this bootstrap proposal but later refused it, because the proposer
+    /// The server agreed to this proposal earlier, but withdrew its support when the proposer
     /// stopped responding.
     #[error("it refused the proposal, because the proposer stopped responding")]
     Refused,
@@ -133,7 +133,8 @@ pub enum No {
     /// The server has raft data, but no record of which cluster the data belongs to.
     #[error("it has raft data but no record of its cluster")]
     LedgerLost,
-    /// The server has reached the limit on the number of proposers that it records on disk.
+    /// The server has no room to track another proposer. It records each proposer's aborted
+    /// attempts on disk, and that table is full.
     #[error("it has reached its limit of recorded proposers")]
     Full,
     /// The proposer is not in the server's gossip member list yet.

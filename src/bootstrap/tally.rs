@@ -1,9 +1,9 @@
 //! Counts the responses to this server's proposal for a new cluster, and decides when the cluster
 //! may be created.
 //!
-//! Implements [rules 6 and 8](crate::docs::one_cluster). A tally is held only in memory, so a
-//! restart aborts the proposal (`Ledger::restarted`). The driver keeps the time and calls
-//! `Tally::time_out`.
+//! Implements [rules 6 and 8](crate::docs::one_cluster). The responses are held only in memory, so
+//! a restart aborts the proposal (`Ledger::restarted`). This module has no timer: the caller must
+//! call `Tally::time_out` when the proposal expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,12 +58,14 @@ pub enum Aborted {
         /// Why the member declined.
         why: No,
     },
-    /// Too few of the servers that may exist have consented.
+    /// Too few servers agreed to the proposal. The total that they are measured against can include
+    /// servers that could not be reached.
     #[error("only {yes} of {electorate} possible servers agreed to bootstrap")]
     TooFew {
         /// Number of servers that consented, including the proposer.
         yes: u64,
-        /// How many servers may exist, according to the servers that consented.
+        /// The estimated total number of servers. By default, this is the highest estimate of any
+        /// server that agreed.
         electorate: u64,
     },
     /// The bootstrap proposal timed out.
@@ -75,9 +77,11 @@ pub enum Aborted {
 }
 
 impl Tally {
-    /// Begins a proposal. The returned ledger must be synced to disk before [`Message::Prepare`] is
-    /// sent to the draft's servers. Returns `None` if this server has entered another proposal or a
-    /// cluster since the draft was made; the caller must then decide again.
+    /// Starts an attempt to bootstrap `cluster`. Returns the new bootstrap state and an empty
+    /// tally. The caller must sync that state to disk before it sends [`Message::Prepare`].
+    ///
+    /// Returns `None` if this server has joined a cluster or another attempt since `draft` was
+    /// made. The caller must then call `decide` again.
     ///
     /// [`Message::Prepare`]: super::Message::Prepare
     pub fn begin(view: &View, draft: Draft, cluster: ClusterId) -> Option<(Ledger, Self)> {
@@ -105,9 +109,10 @@ impl Tally {
         &self.asked
     }
 
-    /// Records a response to this bootstrap proposal's `Prepare`. Ignores other responses and
-    /// unexpected senders. A server that promises and later refuses may send both `Yes` and `No`;
-    /// both are kept.
+    /// Records a server's response to this proposal's `Prepare`. Ignores responses to other
+    /// requests, and responses from servers that were not asked.
+    ///
+    /// A server that agrees and later withdraws may send both `Yes` and `No`. Both are recorded.
     pub fn hear(&mut self, answer: &Answer) {
         if !self.asked.iter().any(|s| s.raft_id == answer.from) {
             return;
@@ -126,7 +131,8 @@ impl Tally {
         }
     }
 
-    /// Evaluates the bootstrap proposal from the answers and the current view.
+    /// Decides whether the proposal for a new cluster has succeeded, has failed, or needs more
+    /// responses. `view` is what this server currently knows about itself and its peers.
     pub fn verdict(&self, view: &View) -> Verdict {
         if !self.is_held(view) {
             return Verdict::Gone;
@@ -157,8 +163,9 @@ impl Tally {
         Verdict::Abort { ledger, why }
     }
 
-    /// Why the proposal cannot succeed: a cluster exists (rule 1 of `src/docs/one-cluster.md`), a
-    /// member declined (rule 8), or too few servers can still consent.
+    /// Returns a reason to abort the proposal, if there is one: a cluster already exists, a
+    /// proposed voter declined, or too few servers are left that could agree (rules 1 and 8 of
+    /// `src/docs/one-cluster.md`).
     fn failure(&self, view: &View) -> Option<Aborted> {
         if let Some(cluster) = view.clusters().into_keys().next() {
             return Some(Aborted::Heard(cluster));
@@ -179,8 +186,9 @@ impl Tally {
         })
     }
 
-    /// Whether the cluster may be created: all its initial voters have agreed, and so have enough
-    /// of the servers that may exist (rule 8 of `src/docs/one-cluster.md`).
+    /// Whether the cluster may be created (rule 8 of `src/docs/one-cluster.md`). Every proposed
+    /// voter must have agreed. So must a majority of the estimated total number of servers, or all
+    /// of them with `Safety::Strict`.
     fn is_enough(&self, view: &View) -> bool {
         let own = view.own.server.raft_id;
         let all_members = self
@@ -197,9 +205,10 @@ impl Tally {
         length(yes.count()).saturating_add(1)
     }
 
-    /// How many servers may exist. Each server that agrees to the bootstrap reports its own count,
-    /// and the highest is used. Otherwise a proposer that sees few servers could mistake them for a
-    /// majority.
+    /// Estimates the total number of servers, to work out how many must agree to the bootstrap.
+    ///
+    /// Each server that agrees sends its own estimate, and the highest is used. Otherwise a
+    /// proposer that sees only two of five servers could mistake those two for a majority.
     ///
     /// With [`Safety::Open`] or `-bootstrap`, only this server's count is used (rules 5 and 10 of
     /// `src/docs/one-cluster.md`).

@@ -47,8 +47,8 @@ pub(super) fn peer(n: u128) -> Peer {
     }
 }
 
-/// The view of server `own`, in which all servers are free to bootstrap and have
-/// `bootstrap_expect = 3`.
+/// Builds the `View` of server number `own`. Every server in it has `bootstrap_expect = 3`, and is
+/// in no cluster or bootstrap attempt.
 pub(super) fn view(own: u128, others: &[u128]) -> View {
     View {
         own: Own {

@@ -1,8 +1,9 @@
 //! A server's knowledge of itself and its peers: the input of every bootstrap decision.
 //!
-//! The driver builds a view from gossip, other servers' responses and the join sources. It resets
-//! stale responses to [`Contact::Unasked`]. [Rules 1, 4 and 5](crate::docs::one_cluster) define how
-//! this information is used.
+//! The agent builds a `View` from gossip, from other servers' responses and from its `retry_join`
+//! entries. When a server's response gets too old, the agent resets that server to
+//! [`Contact::Unasked`]. [Rules 1, 4 and 5](crate::docs::one_cluster) define how this information
+//! is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,27 +21,30 @@ pub struct View {
     pub own: Own,
     /// This server's bootstrap state, as it is on disk.
     pub ledger: Ledger,
-    /// Every other server of the datacenter that gossip knows, whatever its status. Must come from
-    /// one complete member list, never from a partly merged list (rule 0 of
-    /// `src/docs/one-cluster.md`).
+    /// The datacenter's other servers according to gossip, including those that failed or left. The
+    /// caller must not read the member list while a peer's list is only partly merged into it (rule
+    /// 0 of `src/docs/one-cluster.md`).
     pub peers: BTreeMap<NodeId, Peer>,
-    /// Addresses listed by join sources that have not been reached, whether tried or not (rule 5 of
-    /// `src/docs/one-cluster.md`). Excludes this server's own.
+    /// Addresses from `retry_join` that this server has not reached, including those it has not
+    /// tried yet (rule 5 of `src/docs/one-cluster.md`). Excludes this server's own addresses.
     pub unreached: BTreeSet<Address>,
-    /// Join sources that have not returned a complete result yet. Each counts as one unreached
-    /// address (rule 5 of `src/docs/one-cluster.md`).
+    /// `retry_join` entries whose lookup has not returned a complete result yet. Each entry may
+    /// hide a server, so it counts as one unreached address (rule 5 of `src/docs/one-cluster.md`).
     pub open_sources: BTreeSet<String>,
-    /// Clusters whose agents have been in direct contact with this server. Such an agent may be
-    /// missing from the member list, because this server is still waiting for its own join sources,
-    /// or because one side refused the other.
+    /// Clusters that this server learned of through direct contact with one of their agents.
+    ///
+    /// The member list may not show that agent. This server may still be waiting for its
+    /// `retry_join` entries, or one of the two agents may have refused the other.
     pub called: BTreeSet<ClusterId>,
-    /// What the proposed voters replied when asked about this server's unresolved bootstrap
-    /// attempt. A voter has no entry until it is asked. The entry is `None` if it did not respond,
-    /// or responded with another raft id. Empty if no attempt is unresolved.
+    /// What each proposed voter reported about the bootstrap attempt that this server is taking
+    /// part in. Empty if there is no such attempt.
+    ///
+    /// A voter has no entry until it is asked. The entry is `None` if the voter did not respond, or
+    /// responded with an unexpected raft id.
     pub fates: BTreeMap<RaftId, Option<Fate>>,
-    /// Whether this server's bootstrap attempt has been unresolved for so long that its members
-    /// should be queried for the outcome. The threshold exceeds a proposer's time limit (rule 9 of
-    /// `src/docs/one-cluster.md`).
+    /// Whether the current bootstrap attempt is taking so long that this server should ask the
+    /// proposed voters for the outcome. Set only after the proposer itself would have timed out
+    /// (rule 9 of `src/docs/one-cluster.md`).
     pub is_overdue: bool,
 }
 
@@ -92,8 +96,8 @@ pub enum Expectation {
     /// cluster (rule 3 of `src/docs/one-cluster.md`).
     #[default]
     Nothing,
-    /// `bootstrap_expect`: create a cluster of this many servers, itself included; 1 to
-    /// [`MEMBERS_MAX`](super::MEMBERS_MAX), and 0 means unset.
+    /// `bootstrap_expect`: create a cluster of this many servers, including this server. The
+    /// maximum is [`MEMBERS_MAX`](super::MEMBERS_MAX). Zero is treated as unset.
     Servers(u32),
     /// `-bootstrap` or `-dev`: create a cluster alone (rule 10 of `src/docs/one-cluster.md`).
     Alone,
@@ -103,9 +107,11 @@ pub enum Expectation {
 /// `src/docs/one-cluster.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Safety {
-    /// Any unreached address or failed server blocks the bootstrap, whatever it last reported.
+    /// Any unreached `retry_join` address blocks the bootstrap. So does any failed server, even if
+    /// it last reported being in no cluster.
     Strict,
-    /// More than half of all servers that may exist must consent.
+    /// More than half of all servers must agree to the bootstrap. Each unreached `retry_join`
+    /// address counts as a server.
     #[default]
     Majority,
     /// Unreached join addresses and failed servers are ignored, as in Consul.
@@ -125,9 +131,9 @@ pub enum Raft {
 }
 
 impl View {
-    /// The clusters known to exist. The value is `true` if one of the cluster's own members
-    /// reported it, either now or earlier as recorded in the [`Ledger`]. It is `false` for all
-    /// other reports.
+    /// Returns the clusters that this server knows to exist. Each maps to `true` if a server of
+    /// that cluster reported it, and to `false` if the evidence is indirect. Clusters saved in the
+    /// [`Ledger`] always map to `true`.
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -164,8 +170,8 @@ impl View {
         }
     }
 
-    /// Whether raft has data that the persisted bootstrap state (the ledger) does not account for,
-    /// which means that the ledger was lost. Such a server could bootstrap or vote twice.
+    /// Whether this server has lost its bootstrap state: raft has data on disk, yet that state says
+    /// that raft never started. Such a server could bootstrap or vote twice.
     pub fn is_lost(&self) -> bool {
         let may_have_raft = matches!(
             self.ledger.seat(),
@@ -181,8 +187,8 @@ impl View {
             .filter(|peer| peer.status == MemberStatus::Alive)
     }
 
-    /// Returns a bootstrap proposal's member as gossip currently lists it, because its address may
-    /// have changed since the proposal was made.
+    /// Returns `server` with its current address from gossip. The address stored in a bootstrap
+    /// proposal may be out of date.
     pub(super) fn present(&self, server: &Server) -> Server {
         let peer = self.peers.get(&server.node_id);
         peer.map(|peer| &peer.server)
@@ -220,9 +226,11 @@ impl View {
         length(self.blank().count() + 1)
     }
 
-    /// Whether enough servers agree to bootstrap: `consent` (including this one) out of the
-    /// `electorate` that may exist. More than half must agree, or all with `Safety::Strict`.
-    /// `-bootstrap` needs no other server (rules 5, 8 and 10 of `src/docs/one-cluster.md`).
+    /// Whether enough servers agree to bootstrap. `consent` is the number that agree, including
+    /// this server. `electorate` is the estimated total.
+    ///
+    /// More than half must agree, or all with `Safety::Strict`. `-bootstrap` needs no other server
+    /// (rules 5, 8 and 10 of `src/docs/one-cluster.md`).
     pub(super) fn is_enough(&self, consent: u64, electorate: u64) -> bool {
         match (self.own.expectation, self.own.safety) {
             (Expectation::Servers(_), Safety::Strict) => consent >= electorate,
@@ -230,12 +238,13 @@ impl View {
         }
     }
 
-    /// Whether a peer is included in the total of which a bootstrap needs a majority.
+    /// Whether `peer` counts towards the total number of servers. A bootstrap needs a majority of
+    /// that total.
     ///
-    /// By default, a failed server is excluded if it last reported having no cluster
-    /// ([`Standing::Blank`]). Otherwise a server that died early could block the bootstrap.
-    /// [`Safety::Strict`] includes it, because it may only be partitioned. A server that left is
-    /// included only if it was taking part in a bootstrap attempt.
+    /// By default, a failed server does not count if it last reported having no cluster
+    /// ([`Standing::Blank`]). Otherwise a server that died early could block the bootstrap. With
+    /// [`Safety::Strict`], every failed server counts, because it may still be running behind a
+    /// partition. A server that left counts only if it was taking part in a bootstrap attempt.
     pub(super) fn counts(&self, peer: &Peer) -> bool {
         match peer.status {
             MemberStatus::Alive => true,

@@ -28,13 +28,14 @@ pub enum Waiting {
         /// The servers with a different setting.
         others: Vec<(NodeName, Expectation)>,
     },
-    /// Some known or possible servers do not answer (rules 4 and 5 of `src/docs/one-cluster.md`).
+    /// Some servers or `retry_join` addresses do not respond, so they may already be in a cluster
+    /// (rules 4 and 5 of `src/docs/one-cluster.md`).
     UnknownPeers {
         /// Servers that gossip knows and that did not answer.
         silent: Vec<NodeName>,
-        /// Addresses from join sources that have not been reached.
+        /// Addresses from `retry_join` that this server has not reached.
         unreached: Vec<Address>,
-        /// Join sources that have not returned a complete result.
+        /// `retry_join` entries whose lookup has not returned a complete result.
         sources: Vec<String>,
     },
     /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2 of
@@ -57,8 +58,8 @@ pub enum Waiting {
         /// The proposer, if known.
         proposer: Option<NodeName>,
     },
-    /// The reachable members can neither complete nor abort a bootstrap proposal (rule 9 of
-    /// `src/docs/one-cluster.md`).
+    /// A bootstrap attempt is stuck. Some proposed voters do not respond, and the rest can neither
+    /// complete nor abort it alone (rule 9 of `src/docs/one-cluster.md`).
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,
@@ -89,8 +90,8 @@ impl Waiting {
         self.reason().code()
     }
 
-    /// All server names, addresses, join sources or clusters that are missing or that block the
-    /// bootstrap.
+    /// Lists what is holding up the bootstrap, such as server names, addresses, `retry_join`
+    /// entries or cluster ids.
     pub fn missing(&self) -> Vec<String> {
         match self {
             Self::NotAsked | Self::LedgerLost => Vec::new(),

@@ -67,8 +67,10 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
         .map_err(|error| chain(&error))
 }
 
-/// Returns the errors for invalid setting values, to report along with unknown flags. Errors about
-/// missing or conflicting settings are left out, because a misspelt flag may be their cause.
+/// Returns an error for each setting with an invalid value. These errors are printed together with
+/// errors about unknown flags.
+///
+/// Missing or conflicting settings are not reported, because a misspelt flag may have caused them.
 pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
     let errors = config::load(matches, check_query).err();
     let errors = errors.iter().flat_map(ConfigErrors::iter);

@@ -45,7 +45,8 @@ pub(super) struct Completion {
 }
 
 impl Completion {
-    /// Prints the completion script for `quorate`, or for `consul` if the program was run as that.
+    /// Prints the shell completion script. The script completes `consul` instead of `quorate` if
+    /// the binary was invoked under that name.
     pub(super) fn run(&self, as_consul: bool, world: &mut World) {
         let script = match self.shell {
             Shell::Bash => BASH,
@@ -57,7 +58,8 @@ impl Completion {
     }
 }
 
-/// Prints the candidates and returns true if a shell started this process for completion.
+/// Handles tab completion. If a shell started this process to complete a command line, prints the
+/// suggestions and returns true.
 pub(super) fn answer_shell(root: &Command, world: &mut World) -> bool {
     let Some(line) = world.env.get(LINE).filter(|line| !line.is_empty()) else {
         return false;
@@ -86,8 +88,8 @@ fn candidates(root: &Command, line: &str) -> Vec<String> {
             .map(|below| below.get_name().to_owned())
             .collect()
     } else {
-        // Offer the possible values of the preceding flag or, if there is no such flag, of the
-        // positional argument.
+        // If the previous word is a flag, suggest that flag's values. Otherwise suggest the
+        // positional argument's values.
         let flag = before
             .split_whitespace()
             .next_back()

@@ -18,8 +18,9 @@ use crate::tls::Caller;
 /// Maximum size of a token file in bytes; far more than a UUID or a JWT needs.
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
-/// Suffixes of Consul environment variables that select an unsupported feature, each with its error
-/// message. Ignoring them could send a request somewhere that the user did not intend.
+/// Environment variables for unsupported Consul features, without the `CONSUL_` prefix, each with
+/// an error message. Setting one is an error: ignoring it could send a request somewhere that the
+/// user did not intend.
 const UNSUPPORTED: [(&str, &str); 2] = [
     ("NAMESPACE", "there are no namespaces"),
     ("PARTITION", "there are no partitions"),
@@ -213,7 +214,8 @@ fn token_in(path: &Path) -> Result<Token, String> {
     Ok(Token::new(token.trim().to_owned()))
 }
 
-/// The value of `QUORATE_name` or else `CONSUL_name`; `None` if it is empty.
+/// Reads the environment variable `QUORATE_<name>`, falling back to `CONSUL_<name>`. An empty
+/// variable counts as unset.
 fn variable<'a>(env: &'a Environment, name: &str) -> Option<&'a str> {
     named(env, name).map(|(_, value)| value)
 }

@@ -79,7 +79,7 @@ pub(super) struct Record {
         default_missing_value = "true", require_equals = true, value_name = "BOOL")]
     archive: bool,
 
-    /// Refused: in Consul it runs the separate program hcdiag
+    /// Not supported; Consul uses this option to run the separate program hcdiag
     #[arg(long, hide = true)]
     since: Option<String>,
 

@@ -27,7 +27,7 @@ pub(super) fn command() -> Command {
         .subcommand(explain)
 }
 
-/// Prints the settings. `matches` are those of the subcommand.
+/// Prints the settings. `matches` holds the parsed arguments of `config explain`.
 pub(super) fn run(matches: &ArgMatches, world: &mut World) -> Result<(), Failure> {
     let explained =
         config::explain(matches, check_query).map_err(|errors| config_failure(&errors))?;

@@ -10,7 +10,8 @@ enum Style {
     Json,
 }
 
-// Not a doc comment: clap would show it as the description of commands.
+// The `-format` option, shared by several commands. This is not a doc comment, because clap would
+// use it as those commands' description.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct Format {
     /// Output format

@@ -15,8 +15,9 @@ const SELF: &str = "/v1/agent/self";
 /// The endpoint that reports why an agent is not ready.
 const WHY: &str = "/v1/agent/why";
 
-/// Agent statistics that change constantly or with every write. `-watch` omits them when the output
-/// is not a terminal, because it then prints a line for each change.
+/// Agent statistics that change constantly or with every write. When its output is not a terminal,
+/// `-watch` prints a line for each change. It skips these statistics, which would flood that
+/// output.
 const VOLATILE: [&str; 7] = [
     "applied_index",
     "commit_index",
@@ -27,8 +28,8 @@ const VOLATILE: [&str; 7] = [
     "last_log_index",
 ];
 
-/// The most important agent statistics, in display order. They fit into a terminal of 24 rows,
-/// below the two rows that show whether the agent is ready.
+/// The most important agent statistics, in display order. The list is short enough for a 24-row
+/// terminal, where the agent's readiness takes the first two rows.
 const KEY_VALUES: [(&str, &[&str]); 2] = [
     (
         "raft",
@@ -122,7 +123,8 @@ impl Info {
         }
         let headline = match client.get(WHY, "", &[]).await.and_then(|got| got.json()) {
             Ok(why) => vec![why::headline(&why)],
-            // Consul's agents do not have this endpoint, but everything else works with them.
+            // A Consul agent does not have this endpoint. Omit the headline, so that the command
+            // still works against Consul.
             Err(ClientError::Status { .. }) => Vec::new(),
             Err(error) => return Err(failure(&error)),
         };
@@ -165,8 +167,8 @@ fn lines<'a>(
     head.chain(values).collect()
 }
 
-/// One `group.name = value` line for each statistic that is not in `VOLATILE`, keyed by
-/// `group.name`.
+/// Formats each statistic as a `group.name = value` line, keyed by `group.name`. Skips the
+/// statistics that change constantly (`VOLATILE`).
 fn states(stats: &Stats) -> BTreeMap<String, String> {
     let mut stable = BTreeMap::new();
     for (group, values) in stats {

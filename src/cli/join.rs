@@ -18,7 +18,7 @@ pub(super) struct Join {
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
 
-    /// Refused by the agent: there is no WAN pool
+    /// Not supported: there is no WAN gossip pool, so the agent returns an error
     #[arg(long, hide = true)]
     wan: bool,
 
@@ -35,9 +35,9 @@ impl Join {
         }
         let client = self.agent.client(&world.env)?;
         let mut joined = 0_usize;
-        // Hold back errors about joining the agent's own address, since users often pass a list of
-        // all servers. They count only if no other address was joined. (Consul treats such a join
-        // as a success.)
+        // Users often pass a list of all servers, which includes this agent. The agent refuses to
+        // join itself, whereas Consul reports success. Collect those errors here, and report them
+        // only if no other address could be joined.
         let mut own = Vec::new();
         let mut params = vec![("others", "")];
         params.extend(self.wan.then_some(("wan", "1")));
@@ -51,7 +51,8 @@ impl Join {
                 Err(error) => {
                     let text = format!("Error joining address '{address}': {error}");
                     if matches!(error, ClientError::Silent { .. }) {
-                        // The agent itself does not respond, so the other addresses would fail too.
+                        // The agent that should perform the joins is not responding, so there is no
+                        // point in trying the remaining addresses.
                         return Err(Failure::new(text));
                     }
                     if is_own(&error) {

@@ -53,7 +53,7 @@ pub(super) struct Keyring {
     agent: AgentOptions,
 }
 
-/// A key as it was typed, hidden from `Debug`.
+/// A gossip key from the command line. Its `Debug` output hides the key.
 #[derive(Clone)]
 struct Secret(String);
 

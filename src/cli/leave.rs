@@ -45,8 +45,8 @@ impl Leave {
         Ok(())
     }
 
-    /// Leaves, and prints each step on standard error when it is done. Steps that were too quick to
-    /// be seen are printed at the end.
+    /// Asks the agent to leave, and polls its progress. Prints each completed step on standard
+    /// error. Steps that the polling missed are printed from the agent's final response.
     async fn stages(&self, client: &Client, world: &mut World) -> Result<(), ClientError> {
         let mut params = vec![("stages", "")];
         params.extend(self.force.then_some(("force", "")));
@@ -69,7 +69,7 @@ impl Leave {
     }
 }
 
-/// Waits one poll interval, then fetches the leave's progress messages from `/v1/agent/why`.
+/// Sleeps for one poll interval, then asks the leaving agent which steps it has completed.
 async fn seen_stages(client: &Client) -> Vec<String> {
     tokio::time::sleep(POLL_INTERVAL).await;
     let response = client.get("/v1/agent/why", "", &[]).await;
@@ -103,7 +103,7 @@ pub(super) struct ForceLeave {
     #[arg(long)]
     prune: bool,
 
-    /// Refused by the agent: there is no WAN pool
+    /// Not supported: there is no WAN gossip pool, so the agent returns an error
     #[arg(long, hide = true)]
     wan: bool,
 

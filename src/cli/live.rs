@@ -1,5 +1,5 @@
-//! Continuously updated output: in a terminal a table that is updated in place, otherwise one line
-//! per change.
+//! Output that updates continuously, as for `-watch`. In a terminal, the display is redrawn in
+//! place. In a pipe or file, each change is printed as a new line.
 //!
 //! The output contains strings from other agents, so control characters for terminals are removed.
 
@@ -23,8 +23,8 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Frame {
     /// The parts that are drawn in a terminal, from top to bottom.
     pub(super) parts: Vec<Part>,
-    /// Lines keyed by what they describe, such as a member. Without a terminal, each line is
-    /// printed when it changes.
+    /// The output to use when standard output is not a terminal. Each key names an item, such as a
+    /// member. The item's line is printed whenever it changes.
     pub(super) lines: BTreeMap<String, String>,
 }
 
@@ -89,8 +89,8 @@ fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Ve
     changed.chain(gone).collect()
 }
 
-/// Awaits `work`. If that takes long, prints `what` on standard error; a terminal also shows the
-/// elapsed seconds.
+/// Awaits `work`. If it takes more than a second, prints the progress message `what` on standard
+/// error. In a terminal, the message includes the elapsed seconds.
 pub(super) async fn wait_for<T>(world: &mut World, what: &str, work: impl Future<Output = T>) -> T {
     let begin = Instant::now();
     let mut next = begin + PROGRESS_DELAY;

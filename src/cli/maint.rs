@@ -8,8 +8,8 @@ use serde::Deserialize;
 use super::connect::AgentOptions;
 use super::{Failure, World};
 
-/// Maintenance mode is represented by a health check. These are the check's id for a node, and the
-/// prefix of its id for a service.
+/// The agent represents maintenance mode as a health check. For a node, the check's id is
+/// `NODE_CHECK`. For a service, the id starts with `SERVICE_CHECK`.
 const NODE_CHECK: &str = "_node_maintenance";
 const SERVICE_CHECK: &str = "_service_maintenance:";
 

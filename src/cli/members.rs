@@ -15,8 +15,8 @@ use crate::http::{Client, MemberJson};
 /// The names of the member statuses, indexed by the API's numeric status code.
 const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];
 
-/// Columns that are left out in a narrow terminal, least important first. The partition is the same
-/// for all members, the segment follows from the member's type, and the other three rarely differ
+/// Columns to drop in a narrow terminal, least important first. `Partition` is the same for all
+/// members. `Segment` only shows whether the member is a server. The other three rarely differ
 /// between members.
 const OPTIONAL_COLUMNS: [&str; 5] = ["Partition", "Segment", "Protocol", "DC", "Build"];
 
@@ -43,7 +43,7 @@ pub(super) struct Members {
     #[arg(long, conflicts_with = "format")]
     watch: bool,
 
-    /// Refused by the agent: there is no WAN pool
+    /// Not supported: there is no WAN gossip pool, so the agent returns an error
     #[arg(long, hide = true)]
     wan: bool,
 
@@ -99,8 +99,8 @@ impl Members {
         }
     }
 
-    /// Fetches the members for one refresh of `-watch`. Each line is keyed by node name and node
-    /// id, because another member may take over a name.
+    /// Fetches the members for one refresh of `-watch`. Changes are tracked by node name and node
+    /// id together, because a new member may reuse an old member's name.
     async fn frame(&self, client: &Client, status: &Regex) -> Result<Frame, Failure> {
         let members = self.fetch(client, status).await?;
         let rows = self.rows(&members);
@@ -133,13 +133,13 @@ impl Members {
     }
 }
 
-/// The sort key of a member: segment, then name. Servers come first, because their segment is
-/// `<all>`, which sorts before every other segment.
+/// Sorts members by their `segment` tag, then by name. This puts servers first, because their tag
+/// is `<all>` and a client's is `<default>`.
 fn sort_key(member: &MemberJson) -> (String, String) {
     (tag(member, "segment").to_owned(), member.name.clone())
 }
 
-/// Adds the tags that `consul members` adds for display: `ap` (the partition) and `segment`.
+/// Adds the `segment` and `ap` (admin partition) tags, so that the output matches `consul members`.
 fn add_display_tags(member: &mut MemberJson) {
     let segment = match (is_server(member), tag(member, "segment")) {
         (true, _) => "<all>",

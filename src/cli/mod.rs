@@ -1,8 +1,8 @@
 //! The command line, with one file per command. A command queries an agent over HTTP, or calls
 //! another module, and prints the result; it contains no cluster logic.
 //!
-//! Commands, options, messages, columns and exit codes are Consul's, except for the name of the
-//! program. The environment is read only here.
+//! Commands, options, messages, columns and exit codes match Consul's; only the program name
+//! differs.
 
 mod absent;
 mod agent;
@@ -71,12 +71,13 @@ const NOT_READY: u8 = 2;
 const PARTIAL: u8 = 3;
 /// The name of the `agent` command, whose options are generated from `config::settings`.
 const AGENT: &str = "agent";
-/// The name of the `config` command, whose subcommand takes the same options as `agent`.
+/// The name of the `config` command. `config explain` takes the same options as `agent`.
 const CONFIG: &str = "config";
 /// The exit code for an unknown command.
 const NO_COMMAND: u8 = 127;
 
-/// Everything that a command uses from its process: streams and environment, but not the network.
+/// A command's standard streams and environment variables. Network access does not go through this
+/// type.
 pub struct World {
     /// Standard output and standard error.
     pub out: Out,
@@ -128,7 +129,7 @@ impl fmt::Debug for World {
 #[derive(Debug)]
 struct Failure {
     text: String,
-    /// Whether the command was used wrongly, so that its usage is shown too.
+    /// Whether this is a usage error. If so, the command's usage is printed with the message.
     is_misuse: bool,
 }
 
@@ -140,7 +141,7 @@ impl Failure {
         }
     }
 
-    /// For `map_err`: converts an error to the message "WHAT: ERROR".
+    /// Returns a closure for `map_err` that prefixes the error message with `what` and a colon.
     fn context<E: fmt::Display>(what: &str) -> impl Fn(E) -> Self {
         move |error| Self::new(format!("{what}: {error}"))
     }
@@ -243,12 +244,13 @@ fn command() -> clap::Command {
         .subcommand_required(true)
         .arg_required_else_help(true)
         .disable_help_subcommand(true);
-    // Set `about` afterwards, or clap would replace it with the doc comment of `Command`.
+    // Set `about` after `augment_subcommands`, which would overwrite it with the doc comment of
+    // `Command`.
     let root = Command::augment_subcommands(root).about(ABOUT);
     let mut root = root
         .subcommand(crate::config::command())
         .subcommand(explain::command());
-    // Computes the full name of each command, which its usage shows.
+    // Make clap compute each subcommand's full name, such as `quorate kv get`, for usage messages.
     root.build();
     root
 }

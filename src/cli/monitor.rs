@@ -5,7 +5,7 @@ use super::{Failure, World};
 
 /// Follow the log of an agent
 ///
-/// The level may be lower than the one that the agent itself logs at.
+/// The output can be more verbose than the agent's own log level.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate monitor -log-level=debug")]
 pub(super) struct Monitor {

@@ -32,8 +32,8 @@ impl Out {
         }
     }
 
-    /// Prints to the streams of the process. A terminal without control sequences (`TERM=dumb`)
-    /// counts as no terminal.
+    /// Creates an `Out` that writes to the real standard output and standard error. With
+    /// `TERM=dumb`, neither stream is treated as a terminal.
     pub fn of_process() -> Self {
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         Self {
@@ -65,14 +65,16 @@ impl Out {
         self.is_stderr_terminal
     }
 
-    /// Whether a write failed or the pipe was closed. The pipe is polled because `-watch` writes
-    /// nothing while nothing changes, and so would never get a write error.
+    /// Whether standard output is unusable, because a write failed or the reader closed the pipe.
+    ///
+    /// This polls the pipe instead of relying on write errors. An idle `-watch` writes nothing, so
+    /// it would never notice that its reader has exited.
     pub(super) fn is_broken(&mut self) -> bool {
         self.is_broken |= (self.is_abandoned)();
         self.is_broken
     }
 
-    /// Prints a progress message without a line end on standard error. Errors are ignored.
+    /// Prints a progress message on standard error, with no trailing newline. Ignores write errors.
     pub(super) fn status(&mut self, text: &str) {
         let shown = self.stderr.write_all(text.as_bytes());
         drop(shown.and_then(|()| self.stderr.flush()));
@@ -107,8 +109,8 @@ impl Out {
         self.is_broken |= written.is_err();
     }
 
-    /// Prints an error message, like [`Out::line`]. If that fails, the message is lost, because
-    /// there is no other place for it.
+    /// Prints a line on standard error, replacing control characters as [`Out::line`] does. Write
+    /// errors are ignored, because there is nowhere left to report them.
     pub fn problem(&mut self, line: impl fmt::Display) {
         let line = sanitize(&line.to_string());
         drop(writeln!(self.stderr, "{line}"));

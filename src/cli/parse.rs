@@ -11,8 +11,8 @@ use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
 /// Ways to ask for the version without a command.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
 
-/// Spellings of the flag with which Consul adds completion to shell start-up files. Installation
-/// scripts use it, so here it succeeds, but only prints how to set up completion.
+/// In Consul, this flag adds tab completion to the user's shell start-up files. Quorate accepts it
+/// so that installation scripts keep working, but only prints setup instructions.
 const AUTOCOMPLETE: [&str; 2] = ["-autocomplete-install", "--autocomplete-install"];
 
 /// What to print instead of running a command.
@@ -73,8 +73,8 @@ pub(super) fn parse(
             _ => error.to_string(),
         };
         let mut lines: Vec<String> = errors.iter().map(line).collect();
-        // Report invalid values of `agent` flags too. The configuration loader finds them, because
-        // clap accepts any value for those flags.
+        // Also report invalid values of `agent` flags. clap accepts any string for those flags, so
+        // run the configuration loader to check them.
         if let Ok(matches) = command.try_get_matches_from_mut(words)
             && let Some(matches) = matches.subcommand_matches(AGENT)
         {

@@ -12,7 +12,7 @@ use crate::types::Coordinate;
 /// A node has a coordinate about ten seconds after it starts, or later in a large cluster.
 #[derive(Debug, clap::Args)]
 pub(super) struct Rtt {
-    /// One or two node names [default for the second: the agent's]
+    /// One or two node names; the second defaults to the agent's own node
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
 

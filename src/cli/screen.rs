@@ -1,5 +1,5 @@
-//! Fits output into a terminal of a certain size: parts that are too wide are left out, cut or
-//! wrapped, depending on their kind. Pure.
+//! Fits output into a terminal of a given size. Where the output is too wide, text is wrapped,
+//! values are truncated, and tables lose columns. This module does no I/O.
 
 use super::out::sanitize_line;
 use super::table::columns;
@@ -28,7 +28,8 @@ pub(super) enum Part {
     },
     /// Lines that are truncated if too wide, because their beginning matters most.
     Values(Vec<String>),
-    /// A table. If it is too wide, columns are left out, and then rows are cut.
+    /// A table. If it is too wide, the `optional` columns are dropped. If it is still too wide,
+    /// each row is truncated.
     Columns {
         /// The rows, starting with the header.
         rows: Vec<Vec<String>>,
@@ -70,8 +71,8 @@ pub(super) fn screen(parts: &[Part], footer: &str, (rows, width): (usize, usize)
     }
     let mut screen = HOME.to_owned();
     for line in lines.iter().map(String::as_str).chain(["", footer]) {
-        // Clear before writing: after a line that fills its row, clearing would remove the last
-        // character.
+        // Clear the row before writing to it. A full-width line leaves the cursor on its last
+        // character, so clearing afterwards would erase that character.
         screen.push_str(END_LINE);
         screen.extend(line.chars().take(width));
         screen.push('\n');
@@ -100,7 +101,8 @@ fn narrowed(mut rows: Vec<Vec<String>>, optional: &[&str], width: usize) -> Vec<
     }
 }
 
-/// The characters of a line, sanitized and with tabs expanded. Each counts as one column.
+/// Splits a line into characters, after expanding tabs and replacing control characters. Each
+/// character is assumed to be one column wide.
 fn chars(line: &str) -> Vec<char> {
     sanitize_line(&line.replace('\t', TAB)).chars().collect()
 }

@@ -24,7 +24,7 @@ pub(super) struct Validate {
 }
 
 impl Validate {
-    /// Prints the warnings and the result, with every error.
+    /// Validates the files. Prints any warnings on success, and returns all errors on failure.
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
         if self.paths.is_empty() {
             return Err(Failure::new(config::ConfigError::NoFiles.to_string()));

@@ -17,10 +17,11 @@ pub(super) struct Version {
 }
 
 impl Version {
-    /// Prints the version as a line or as JSON. In the JSON, `Version` is the version of Consul
-    /// whose API and configuration this program supports, because tools check it.
+    /// Prints the version as text or JSON.
     ///
-    /// If the program was called as `consul`, it prints Consul's line first, for the same reason.
+    /// Tools written for Consul check its version. The JSON field `Version` therefore holds the
+    /// Consul version that this program is compatible with. If the binary was invoked as `consul`,
+    /// the text output starts with that version too.
     pub(super) fn run(&self, as_consul: bool, world: &mut World) -> Result<(), Failure> {
         if self.format.is_json() {
             let version = json!({
@@ -28,7 +29,8 @@ impl Version {
                 "QuorateVersion": VERSION,
                 "Revision": "",
                 "Prerelease": "",
-                // What Consul prints if the date is unknown; tools expect a date here.
+                // Tools expect a date here. Consul prints this placeholder when its build date is
+                // unknown.
                 "BuildDate": "1970-01-01T00:00:01Z",
                 "RPC": {"Default": 2, "Min": 2, "Max": 3},
             });

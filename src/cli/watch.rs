@@ -89,7 +89,8 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Prints the first result, or runs the program at each change until the command is stopped.
+    /// Runs the user's program whenever the watched data changes, until interrupted. If no program
+    /// was given, prints the data once and returns.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let watched = self.watched();
         let question = watched.question().map_err(|why| {
@@ -140,7 +141,8 @@ impl Watch {
             state: self.state.clone().unwrap_or_default(),
             name: self.name.clone().unwrap_or_default(),
             filter: self.filter.clone().unwrap_or_default(),
-            // Left unset here, because the shared read options add `-stale` and `-datacenter`.
+            // Leave these two unset. `fetch` adds the values of `-stale` and `-datacenter` to each
+            // request.
             is_stale: false,
             datacenter: String::new(),
         }

@@ -2,11 +2,12 @@
 
 use crate::http::{SourceJson, WhyJson};
 
-/// The column at which the text of a row begins, after its label.
+/// Width of the label column in the report, including its padding.
 pub(super) const INDENT: usize = 11;
 
-/// The full report on why an agent is not ready: a summary line, an explanation, what is missing,
-/// what to do, and the state of each join source (such as a `retry_join` entry).
+/// Formats the report on why an agent is not ready. After a summary line, it explains the problem,
+/// what is missing and what to do. It ends with the status of each source of join addresses, such
+/// as a `retry_join` entry.
 pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
@@ -16,7 +17,7 @@ pub(super) fn lines(why: &WhyJson) -> Vec<String> {
         }
     };
     row("since", &format!("{held} ({})", why.since));
-    // Omit the meaning if it is identical to the summary line.
+    // Skip the explanation if it only repeats the summary line.
     if why.meaning != why.line {
         row("meaning", &why.meaning);
     }

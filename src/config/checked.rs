@@ -28,7 +28,8 @@ with_unset! {
         pub node_id: Option<NodeId>,
         /// Datacenter of this node.
         pub datacenter: Datacenter = "unset".parse().ok()?,
-        /// Metadata of this node in the catalogue, within Consul's limits.
+        /// Key-value metadata for this node in the catalogue. It has been checked against Consul's
+        /// limits.
         pub node_meta: BTreeMap<String, String>,
         /// The data directory; `None` only with `-dev`.
         pub data_dir: Option<PathBuf>,
@@ -47,16 +48,19 @@ with_unset! {
         pub mode: Mode = Mode::Client,
         /// `-bootstrap`: form a cluster alone, without asking other servers. Only on a server.
         pub bootstrap: bool,
-        /// How many servers bootstrap the cluster together: 1 to 64. Only set on a server without
-        /// `bootstrap`. The value 1 differs from `bootstrap`: the server still waits for
-        /// unresponsive servers that its join sources list.
+        /// How many servers bootstrap the cluster together: 1 to 64. Always `None` on a client, or
+        /// if `bootstrap` is set.
+        ///
+        /// A value of 1 is not the same as `bootstrap`. With 1, the server still waits for
+        /// unresponsive servers in `retry_join`.
         pub bootstrap_expect: Option<u32>,
         /// Which servers must respond before a cluster is bootstrapped.
         pub bootstrap_safety: BootstrapSafety = BootstrapSafety::Majority,
-        /// The join sources as written: addresses, names, or checked `provider=...` strings. They
-        /// may contain credentials: show them only with [`Config::describe`].
+        /// Where to find agents to join. Each entry is an IP address, a DNS name or a validated
+        /// `provider=...` string. Entries may contain credentials, so display them only through
+        /// [`Config::describe`].
         pub retry_join: Texts,
-        /// Maximum delay between two join attempts through the same `retry_join` entry; above zero.
+        /// Maximum delay before a `retry_join` entry is tried again. Never zero.
         pub retry_interval: Duration,
         /// The number of join attempts before giving up; `None` for no limit.
         pub retry_max: Option<u32>,
@@ -69,8 +73,8 @@ with_unset! {
         pub reconnect_timeout: Duration,
         /// The gossip key.
         pub encrypt: Option<GossipKey>,
-        /// Additional gossip keys, used only to decrypt: at most 8, all distinct and different from
-        /// `encrypt`. Empty if `encrypt` is not set.
+        /// Additional gossip keys that are used only to decrypt. There are at most 8, with no
+        /// duplicates, and none equals `encrypt`. Empty if `encrypt` is not set.
         pub encrypt_accept: Vec<GossipKey>,
         /// If a gossip key is set, refuse unencrypted gossip.
         pub encrypt_verify_incoming: bool,
@@ -80,7 +84,8 @@ with_unset! {
         pub disable_keyring_file: bool,
         /// Do not compute network coordinates.
         pub disable_coordinates: bool,
-        /// The settings of TLS. [`Config::tls_of_rpc`] returns those for the server port.
+        /// The `tls` block as configured. Use [`Config::tls_of_rpc`] for the settings in effect on
+        /// the server port.
         pub tls: TlsBlocks,
         /// `tls.https` and the `ca_path` of each block.
         pub tls_extras: TlsExtras,
@@ -132,7 +137,8 @@ with_unset! {
         pub raft_snapshot_threshold: u64,
         /// Log entries kept after a snapshot; at least 1.
         pub raft_trailing_logs: u64,
-        /// The initial settings of autopilot, which the first leader stores.
+        /// The initial autopilot settings. The cluster's first leader writes them to the replicated
+        /// state.
         pub autopilot: AutopilotConfig,
         /// How long open requests may continue when this server leaves or stops.
         pub leave_drain_time: Duration,
@@ -148,7 +154,7 @@ with_unset! {
         pub log_json: bool,
         /// The log file, in addition to standard output.
         pub log_file: Option<PathBuf>,
-        /// When the log file is rotated, and how many old files stay.
+        /// When to rotate the log file, and how many rotated files to keep.
         pub log_rotation: Rotation,
         /// Whether to log to syslog too.
         pub enable_syslog: bool,
@@ -172,7 +178,8 @@ impl Config {
         Value::Object(shown)
     }
 
-    /// The settings whose values differ between two configurations, including secrets.
+    /// Returns the settings whose values differ between `self` and `other`. Secret settings are
+    /// compared too.
     pub fn differences(&self, other: &Self) -> Vec<&'static Setting> {
         let differs = |setting: &&Setting| {
             (setting.differs)(self, other)
@@ -235,7 +242,7 @@ impl Config {
         SocketAddr::new(addr, self.ports.serf_lan)
     }
 
-    /// The address of the server port, for requests and raft messages of other agents.
+    /// Returns the address on which a server listens for RPCs and raft messages.
     pub const fn server_bind(&self) -> SocketAddr {
         SocketAddr::new(self.bind_addr, self.ports.server)
     }
@@ -251,7 +258,8 @@ impl Config {
         own.clone().unwrap_or_else(|| clients.collect())
     }
 
-    /// All addresses of the API, those without TLS first; empty if it is off.
+    /// Returns the addresses that the API listens on, plain HTTP before HTTPS. Empty if both are
+    /// disabled.
     pub fn api_ports(&self) -> Vec<ApiPort> {
         let has_certificate = self.tls_of_https().cert_file.is_some();
         let https_port = self.https_port.filter(|_| has_certificate);
@@ -269,7 +277,7 @@ impl Config {
         ports
     }
 
-    /// The ports of the API without TLS; empty if there are none.
+    /// Returns the TCP addresses on which the API serves plain HTTP.
     pub fn http_binds(&self) -> Vec<SocketAddr> {
         let ports = self.api_ports().into_iter();
         let plain = ports.filter(|port| !port.is_tls);
@@ -347,8 +355,8 @@ pub enum Mode {
 words! {
     /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
-        /// More than half of all potential servers must agree to bootstrap (rule 5 of
-        /// `src/docs/one-cluster.md`).
+        /// More than half of all servers must agree to bootstrap. Each unreached `retry_join`
+        /// address counts as a server (rule 5 of `src/docs/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

@@ -9,21 +9,25 @@ use super::mask;
 use super::settings::{self, Kind, Setting};
 use crate::types::{Address, parse_switch};
 
-/// The flags that do not correspond to a setting. Each string is both the clap id and the name.
+/// Flags that have no equivalent in a configuration file. Each string is both the flag's name and
+/// its clap id.
 const DEV: &str = "dev";
 const CONFIG_FILE: &str = "config-file";
 const CONFIG_DIR: &str = "config-dir";
 const CONFIG_FORMAT: &str = "config-format";
 const HCL: &str = "hcl";
 
-/// Id of the positional arguments, which are always an error.
+/// The clap id for positional arguments. `agent` takes none, and collects them only to report an
+/// error.
 const EXTRA: &str = "extra";
 
 /// Heading for the flags that are not settings.
 const SOURCES_HEADING: &str = "Configuration sources";
 
-/// The command `agent` with all its flags. clap accepts any string for a flag;
-/// [`load`](super::load) checks it, so that all errors are reported together.
+/// Builds the clap command for `agent`.
+///
+/// Every flag accepts any string at this stage. [`load`](super::load) validates the values later,
+/// so that it can report all errors together.
 pub fn command() -> Command {
     Command::new("agent")
         .about("Run an agent")
@@ -119,8 +123,8 @@ pub(super) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Extracts the flags that clap parsed for [`command()`]. If `matches` belongs to another
-    /// command, the flags that it does not define count as absent.
+    /// Extracts the `agent` flags from clap's `matches`. These normally come from [`command()`]. If
+    /// they come from a command that lacks some of the flags, those flags are treated as not given.
     pub(super) fn from_matches(matches: &ArgMatches) -> Self {
         let flags = settings::all().flat_map(|setting| {
             let texts = setting
@@ -152,8 +156,9 @@ impl CommandLine {
             .find(|(_, text)| text.starts_with("provider=") && !text.contains(char::is_whitespace));
         let (arguments, hint) =
             if let Some((setting, query)) = query.filter(|_| first.contains('=')) {
-                // The arguments look like the rest of an unquoted `provider=...` string. Rejoin it
-                // before redacting, because the provider determines which keys are secret.
+                // The user probably forgot to quote a `provider=...` string, so the shell split it.
+                // Put it back together before redacting, because the provider determines which keys
+                // are secret.
                 let shown = mask::query(&format!("{query} {extra}"));
                 let shown = shown
                     .strip_prefix(query.as_str())

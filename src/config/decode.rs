@@ -1,8 +1,8 @@
 //! Converts parsed values to the type of their setting.
 //!
-//! The conversion accepts more than Consul, such as a number in quotes, but does not guess: a
-//! boolean is not accepted as a string or number, and an empty string is neither a number nor
-//! false.
+//! The conversion is more lenient than Consul's: for example, it accepts `"8500"` as a number. It
+//! still rejects ambiguous values. A boolean never becomes a string or a number, and an empty
+//! string never becomes 0 or false.
 
 use figment::value::{Dict, Value};
 
@@ -21,7 +21,8 @@ pub(super) struct ShapeError {
     pub(super) found: String,
 }
 
-/// The decoded values, each with where it was set, or an error for the first with a wrong type.
+/// The result of decoding a setting. On success, each value is paired with the place where it was
+/// set. The error describes the first value that has the wrong type.
 type Decoded = Result<Vec<(Value, Place)>, ShapeError>;
 
 /// Converts a parsed value to the setting's type. Lists and maps are split into their elements, so

@@ -1,4 +1,5 @@
-//! Converts configuration blocks that other modules validate, such as service definitions.
+//! Converts nested configuration blocks, such as service definitions, to generic values. Other
+//! modules validate their contents.
 
 use std::collections::btree_map::Entry as Place;
 
@@ -9,8 +10,8 @@ use super::syntax::{Entry, Tree};
 /// Keys whose value is always a list of blocks, even if a file has only one.
 const LISTS: [&str; 4] = ["checks", "paths", "services", "upstreams"];
 
-/// Converts a parsed block to a figment value, omitting `null`. Repeated blocks are merged into
-/// one, except that those named in `LISTS` are collected in a list.
+/// Converts a parsed block to a `figment` value, dropping `null` entries. Nested blocks with the
+/// same name are merged. If the name is in `LISTS`, they are collected in a list instead.
 pub(super) fn value(tree: Tree) -> Value {
     match tree {
         Tree::Null => Value::from(Dict::new()),
@@ -47,7 +48,7 @@ fn block(entries: Vec<Entry>) -> Dict {
         };
         let found = match (LISTS.contains(&key.as_str()), value(tree)) {
             (true, one @ Value::Dict(..)) => Value::from(vec![one]),
-            // Unwrap a list of one block, which is how HCL-to-JSON converters write a block.
+            // HCL-to-JSON converters write a block as `[{...}]`. Unwrap it.
             (false, Value::Array(_, mut one)) if matches!(one[..], [Value::Dict(..)]) => {
                 one.remove(0)
             }
@@ -63,8 +64,8 @@ fn block(entries: Vec<Entry>) -> Dict {
     dict
 }
 
-/// Merges two values with the same name: lists are joined, blocks are merged, and of other values
-/// the last one wins.
+/// Merges `next` into `first` when a key appears twice. Lists are concatenated and blocks are
+/// merged. In all other cases, `next` replaces `first`.
 fn merge(first: &mut Value, next: Value) {
     match (first, next) {
         (Value::Array(_, items), Value::Array(_, more)) => items.extend(more),

@@ -27,10 +27,11 @@ with_unset! {
         pub max_stale: Duration,
         /// The TTL of answers about nodes.
         pub node_ttl: Duration,
-        /// The TTL of answers about services, by service name. `*` stands for all other services,
-        /// and `web*` for those that begin with `web`.
+        /// Maps a service name to the TTL of its DNS answers. A key such as `web*` matches by
+        /// prefix. The key `*` matches all remaining services.
         pub service_ttl: BTreeMap<String, Duration>,
-        /// Also leave out instances with a warning, not only critical ones.
+        /// Omit service instances whose health status is `warning`. Instances that are `critical`
+        /// are always omitted.
         pub only_passing: bool,
         /// Maximum number of records over UDP for clients without EDNS.
         pub udp_answer_limit: usize,

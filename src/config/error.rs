@@ -35,8 +35,8 @@ impl fmt::Display for ConfigErrors {
 
 impl std::error::Error for ConfigErrors {}
 
-/// An error. Its message is one line that says where it is, what is wrong, and what to do. Secrets
-/// and credentials are masked.
+/// An error in the configuration. The one-line message gives the location, the problem and the fix.
+/// Secrets and credentials are masked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -48,7 +48,8 @@ pub enum ConfigError {
         /// The system's error.
         why: String,
     },
-    /// A file with an unknown extension. The message is Consul's, with this program's formats.
+    /// A file has an unknown extension. The message follows Consul's, but lists the formats that
+    /// Quorate supports.
     #[error(
         "file {path} has unknown extension; must be .hcl, .json or .toml, or config format must be set"
     )]
@@ -144,8 +145,8 @@ pub enum ConfigError {
         /// The words, without secrets.
         arguments: String,
     },
-    /// A setting that only Consul has. Only version 0.1 returned this error; `config::settings` now
-    /// defines how each such setting is handled.
+    /// No longer returned. Version 0.1 used this error for Consul settings that Quorate lacks.
+    /// `config::settings` now defines how each of those settings is handled.
     #[error("{place}: invalid config key {key}: Consul has this setting, quorate does not")]
     NotHere {
         /// Where it was set.
@@ -161,7 +162,7 @@ pub enum ConfigError {
         /// What was probably meant, if that can be guessed.
         hint: String,
     },
-    /// No path to check was given. The message is Consul's.
+    /// `validate` was given no file or directory. The message matches Consul's.
     #[error("Must specify at least one config file or directory")]
     NoFiles,
     /// An unknown value of `-config-format`.
@@ -179,7 +180,8 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Whether some settings could not be read because of this error.
+    /// Whether this error kept a file or other input from being read, so that its settings are
+    /// missing.
     pub(super) const fn hides_settings(&self) -> bool {
         matches!(
             self,

@@ -24,8 +24,8 @@ pub struct Explained {
     pub note: Option<String>,
 }
 
-/// Like [`load`](super::load), but explains every setting. Settings of Consul that have no effect
-/// are included only if they were given.
+/// Loads the configuration like [`load`](super::load), and returns each setting's value and origin.
+/// Consul settings that Quorate ignores are listed only if the user set them.
 ///
 /// # Errors
 /// Every error in the configuration.

@@ -61,7 +61,8 @@ fn find_in_dir(
     for path in paths.into_iter().filter(|path| !path.is_dir()) {
         match format.or_else(|| format_of(&path)) {
             Some(format) => found.push(Found { path, format }),
-            // Skip without a warning: Consul's packages put the systemd unit's environment here.
+            // Consul's packages install this file, which holds environment variables for the
+            // systemd unit. Skip it without a warning.
             None if path.ends_with("consul.env") => {}
             None => report.warn(format!(
                 "skipping file {}, extension must be .hcl, .json or .toml, or config format must \

@@ -11,8 +11,8 @@ use ipnet::IpNet;
 /// The prefix that marks a listen address as a unix socket path.
 pub(super) const UNIX: &str = "unix://";
 
-/// Maximum size of a write in bytes, regardless of the configuration; raft accepts no larger
-/// command.
+/// Hard limit on the size of a write, in bytes. No setting can raise it, because raft rejects
+/// larger commands.
 pub const WRITE_BYTES_MAX: usize = 4 << 20;
 
 /// An address of the API without its port.
@@ -85,8 +85,8 @@ pub struct HttpConfig {
     pub default_wait: Duration,
     /// Maximum wait of a blocking query.
     pub max_wait: Duration,
-    /// Maximum staleness of node and service data for requests that choose no consistency mode.
-    /// With zero, the leader handles these requests.
+    /// How stale node and service data may be when a request specifies neither `?stale` nor
+    /// `?consistent`. If zero, such requests go to the leader.
     pub discovery_max_stale: Duration,
     /// Whether profiles are served at `/debug/pprof/`.
     pub enable_debug: bool,

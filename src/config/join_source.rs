@@ -5,14 +5,15 @@ use crate::types::{Address, AddressError};
 /// An entry of `retry_join` or `start_join`. It has no `Debug`, because a `provider=...` string may
 /// contain credentials.
 pub(crate) enum JoinSource<'a> {
-    /// A `provider=...` string, for a [`QueryCheck`](super::QueryCheck) or the providers to parse.
+    /// A `provider=...` string for cloud discovery. It has not been parsed or validated yet.
     Query(&'a str),
     /// An IP address or a DNS name.
     Address(Address),
 }
 
 impl<'a> JoinSource<'a> {
-    /// Whether an entry is a cloud discovery query. As in Consul, any entry with `provider=` is.
+    /// Whether `entry` is a cloud discovery query. Like Consul, this only checks whether the entry
+    /// contains `provider=`.
     pub(super) fn is_query(entry: &str) -> bool {
         entry.contains("provider=")
     }

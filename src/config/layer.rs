@@ -1,5 +1,7 @@
-//! Prepares settings for merging by the `figment` crate. `figment` records one origin per layer, so
-//! each value gets its own layer. That lets errors name the value's line as well as its file.
+//! Prepares settings for the `figment` crate, which merges layers of configuration.
+//!
+//! `figment` records only one origin per layer. Each value therefore gets its own layer, so that an
+//! error can point to the value's line and not just its file.
 //!
 //! This module checks names and types against the table of settings. [`settings::read`] checks
 //! the values, after all layers are merged.
@@ -16,14 +18,15 @@ use super::report::Report;
 use super::settings::{self, Setting};
 use super::syntax::{Entry, Tree};
 
-/// Maximum number of values from all files and flags together: far more than there are settings,
-/// and few enough to merge them one by one quickly.
+/// Maximum total number of values in all files and flags. The limit keeps merging fast, since each
+/// value is merged separately. It is far above the number of settings.
 const VALUES_MAX: usize = 4096;
 
-/// Keys that define a single service or check, each with the list setting that it is added to.
+/// Pairs each singular key with its list setting. For example, a `service` block is appended to
+/// `services`.
 const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks")];
 
-/// An old setting that enables ACLs if it is present, as in Consul.
+/// A deprecated setting. As in Consul, using it implies `acl.enabled = true`.
 const ACL_DATACENTER: &str = "acl_datacenter";
 
 /// A figment layer that holds a single value of a setting: a scalar, list element or map entry.
@@ -69,8 +72,8 @@ impl<'r> Layers<'r> {
         self.report
     }
 
-    /// Adds all entries of a configuration document. Entries with deprecated names are added first,
-    /// so that the current name wins if a setting appears under both.
+    /// Adds all entries of a configuration document. A setting may appear under both its deprecated
+    /// name and its current name. Deprecated names are added first, so that the current name wins.
     pub(super) fn add_entries(&mut self, entries: Vec<Entry>, place: &Place) {
         let mut current = Vec::new();
         let mut acls_on = None;

@@ -11,7 +11,8 @@ use ring::digest::{SHA512, digest};
 use super::template::{self, Flags, Interface, is_in};
 use crate::types::NodeId;
 
-/// The host name and network interfaces from which address settings and defaults are resolved.
+/// A machine's host name and network interfaces. They supply default values, and are used to expand
+/// address templates such as `{{ GetPrivateIP }}`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Machine {
     /// The host name, if there is one.
@@ -64,7 +65,7 @@ impl Machine {
     /// matches no interface expands to nothing.
     ///
     /// # Errors
-    /// What is wrong with a template, worded to follow "KEY = VALUE" in a message.
+    /// If a template is invalid. The text continues a sentence that starts with `KEY = VALUE`.
     pub(super) fn expand(&self, text: &str) -> Result<String, String> {
         if !text.contains("{{") {
             return Ok(text.to_owned());
@@ -77,7 +78,8 @@ impl Machine {
         })
     }
 
-    /// Why a template had no result, worded to follow "KEY = VALUE" in a message.
+    /// Returns the error text for an address template that matched no interface. The text continues
+    /// a sentence that starts with `KEY = VALUE`.
     pub(super) fn no_match_reason(&self) -> String {
         let addrs = self.interfaces.iter();
         let addrs: Vec<String> = addrs
@@ -89,9 +91,11 @@ impl Machine {
         )
     }
 
-    /// The machine's private IPv4 addresses, sorted: RFC 1918, and the shared address space of RFC
-    /// 6598, which some clouds use internally. If there are none, the other addresses that Consul
-    /// calls private.
+    /// Returns the machine's private IPv4 addresses, sorted.
+    ///
+    /// Looks first in the RFC 1918 ranges, and in the RFC 6598 range that some clouds use
+    /// internally. If that finds nothing, tries the other ranges that Consul treats as private,
+    /// such as link-local addresses.
     pub(super) fn private_v4(&self) -> Vec<IpAddr> {
         const PRIVATE: &[&str] = &[
             "10.0.0.0/8",
@@ -105,7 +109,7 @@ impl Machine {
             "192.0.2.0/24",
             "127.0.0.0/8",
         ];
-        // As in Consul, the loopback interface counts only on a machine without another address.
+        // As in Consul, ignore the loopback interface unless the machine has no other address.
         let is_outer = |one: &Interface| !one.flags.contains(Flags::IFF_LOOPBACK);
         let is_isolated = self.addrs(is_outer).is_empty();
         let within = |ranges: &[&str]| {
@@ -140,9 +144,11 @@ impl Machine {
     }
 }
 
-/// The interface of the default route with the lowest metric. `routes` is the kernel's routing
-/// table. Its columns include the interface (1st), the metric (7th), and the destination (2nd) and
-/// netmask (8th) in hexadecimal.
+/// Returns the name of the interface that carries the default route. If there are several default
+/// routes, the lowest metric wins.
+///
+/// `routes` is the kernel's routing table as text. Counting from 0, the columns used are the
+/// interface (0), destination (1), metric (6) and netmask (7). Addresses are hexadecimal.
 fn default_interface(routes: &str) -> Option<&str> {
     let defaults = routes.lines().filter_map(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
@@ -178,7 +184,8 @@ fn flags() -> BTreeMap<String, Flags> {
     found.map(|one| (one.interface_name, one.flags)).collect()
 }
 
-/// The node id that Consul derives from this machine's id; `None` if the machine has none.
+/// Derives a node id from this machine's id, in the same way as Consul. Returns `None` if no
+/// machine id can be read.
 pub(crate) fn host_node_id() -> Option<NodeId> {
     const FILES: [&str; 3] = [
         "/sys/class/dmi/id/product_uuid",
@@ -190,7 +197,8 @@ pub(crate) fn host_node_id() -> Option<NodeId> {
         .find_map(|path| derive_node_id(&fs::read_to_string(path).ok()?))
 }
 
-/// The first 16 bytes of the SHA-512 of a machine's id, written as a UUID in lower case.
+/// Derives a node id from a machine id. Formats the machine id as a lower-case UUID, hashes that
+/// string with SHA-512, and takes the first 16 bytes.
 fn derive_node_id(machine_id: &str) -> Option<NodeId> {
     let bits = u128::from_str_radix(&machine_id.trim().replace('-', ""), 16).ok()?;
     let hash = digest(&SHA512, NodeId::new(bits).to_string().as_bytes());

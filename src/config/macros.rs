@@ -1,8 +1,10 @@
 //! Macros that declare the types of a configuration.
 
-/// Declares a struct and its constructor `unset`, which returns the value before any setting is
-/// applied. Each field starts with the expression after its `=`, or else its type's default.
-/// `unset` is not a public `Default`, because its result is not a valid configuration.
+/// Declares a configuration struct with a constructor named `unset`. The constructor creates the
+/// blank struct that the settings are then applied to. A field declared as `name: Type = expr`
+/// starts as `expr`. Other fields start with their type's default.
+///
+/// A public `Default` is not used instead, because the blank struct is not a valid configuration.
 macro_rules! with_unset {
     (@value) => { Default::default() };
     (@value $value:expr) => { $value };
@@ -15,8 +17,8 @@ macro_rules! with_unset {
         }
 
         impl $name {
-            /// The value before any setting is applied. `None` if a field's initial value fails to
-            /// parse, which is a bug.
+            /// Creates the blank struct that the settings are then applied to. Returns `None` if a
+            /// field's initial value fails to parse, which is a bug.
             pub(super) fn unset() -> Option<Self> {
                 Some(Self { $($field: with_unset!(@value $($value)?),)+ })
             }

@@ -21,7 +21,8 @@ pub(super) fn query(text: &str) -> String {
     quorate_providers::redact_as(text, HIDDEN)
 }
 
-/// Masks the credentials of `value` wherever the message `why` quotes that value.
+/// Redacts credentials in the error message `why`, by replacing each occurrence of `value` with its
+/// redacted form.
 pub(super) fn phrase(why: &str, value: &str) -> String {
     let shown = query(value);
     if shown == value || value.is_empty() {

@@ -1,4 +1,4 @@
-//! The settings merged from defaults, files and flags, each with where it was set.
+//! The result of merging defaults, files and flags. Each value remembers where it was set.
 
 use figment::Figment;
 use figment::value::Value;

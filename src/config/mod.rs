@@ -2,9 +2,11 @@
 //! crate, and validated into a [`Config`]. The table of settings ([`SETTINGS`]) defines their
 //! names.
 //!
-//! Precedence, merge rules, names, defaults and messages follow Consul. The environment is not
-//! used. An unsupported Consul setting causes a warning, or an error if ignoring it would be
-//! unsafe. This module does not write, listen or log: warnings are returned.
+//! Precedence, merge rules, names, defaults and messages follow Consul. Environment variables are
+//! not read. An unsupported Consul setting causes a warning, or an error if ignoring it would be
+//! unsafe.
+//!
+//! This module writes no files and opens no ports. It returns warnings instead of logging them.
 
 mod checked;
 mod command;
@@ -77,7 +79,8 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// Reads the configuration for a command line. `matches` are those of [`command()`].
+/// Loads the configuration from the agent's flags and the files that they name. `matches` is the
+/// result of parsing the arguments with [`command()`].
 ///
 /// # Errors
 /// Every error in the configuration.
@@ -111,7 +114,8 @@ pub fn load_files(
     load_given(given, check_query, &Machine::any()).map(|(loaded, _merged)| loaded.warnings)
 }
 
-/// Reads the services that files and directories define. The files need no other settings.
+/// Reads the service definitions from the given files and directories. The files need not form a
+/// complete agent configuration.
 ///
 /// # Errors
 /// Every error in the files.
@@ -131,8 +135,8 @@ fn load_given(
     check_query: QueryCheck,
     machine: &Machine,
 ) -> Result<(Loaded, Merged), ConfigErrors> {
-    // Report only this error: flags after a positional argument were not read, so any other error
-    // may be a consequence.
+    // A positional argument stops flag parsing, so later flags were not read. Report only this
+    // error, because the missing flags could cause misleading errors.
     if let Some(error) = given.extra_error() {
         return Err(ConfigErrors::one(error));
     }
@@ -186,7 +190,8 @@ fn add_defaults(dev: bool, layers: &mut Layers<'_>) {
     }
 }
 
-/// Adds the settings in merge order: flags of list settings, files, all other flags, then `-hcl`.
+/// Adds all sources of settings in merge order. Flags that append to a list, such as `-retry-join`,
+/// come first. Then come the files, the remaining flags, and finally the `-hcl` fragments.
 fn add_sources(given: CommandLine, layers: &mut Layers<'_>) {
     let (lists, others): (Vec<_>, Vec<_>) = given
         .flags

@@ -1,4 +1,4 @@
-//! Finds the name that was probably meant by a misspelt one.
+//! Suggests a correction for a misspelt name.
 
 /// The most similar name; `None` if no name is similar.
 ///

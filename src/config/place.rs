@@ -21,7 +21,8 @@ impl Place {
         Self::Document(name, Position::START)
     }
 
-    /// Another position in the same document. Flags and defaults have no positions.
+    /// Returns the place at `pos` in the same document. A flag or default has no position, and is
+    /// returned unchanged.
     pub(super) fn at(&self, pos: Position) -> Self {
         match self {
             Self::Document(name, _) => Self::Document(name.clone(), pos),

@@ -16,9 +16,10 @@ impl Report {
         self.errors.push(error);
     }
 
-    /// Removes errors that may be mere side effects of earlier ones. For example, a setting may
-    /// seem missing or contradictory because a file was unreadable or a name was misspelt. `found`
-    /// is the number of errors that were reported before the values were validated.
+    /// Removes errors that an earlier error may have caused. For example, a setting can seem
+    /// missing only because its file was unreadable or its name was misspelt.
+    ///
+    /// The first `found` errors were reported before validation began, and are always kept.
     pub(super) fn drop_consequences(&mut self, found: usize) {
         let mut checked = self.errors.split_off(found.min(self.errors.len()));
         let is_partial = self.errors.iter().any(ConfigError::hides_settings);

@@ -1,9 +1,10 @@
 //! Rewrites Go-style arguments such as `-node a` to the form that clap expects, `--node=a`.
 //!
-//! Consul uses Go's package `flag`, whose rules are: One dash and two mean the same. `-name value`
-//! and `-name=value` are allowed, but a boolean flag accepts only `-name` and `-name=false`. The
-//! first word that is not a flag, or `--`, ends the flags. Pure: depends only on the command and
-//! the words.
+//! Consul parses its arguments with Go's `flag` package. There, `-name` and `--name` mean the same.
+//! A value can be written as `-name value` or `-name=value`, but a boolean value needs the `=`.
+//! Flag parsing stops at `--`, or at the first argument that is not a flag.
+//!
+//! This module does no I/O.
 
 use std::any::TypeId;
 use std::error::Error as _;
@@ -15,7 +16,8 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::config::{nearest, parse_switch};
 
-/// Why a word is not a valid flag of the command. The first sentence of each message is Go's.
+/// An invalid command-line flag. Each message starts with the text that Go's `flag` package prints
+/// for the same mistake.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FlagError {
     /// The command has no such flag.
@@ -109,8 +111,9 @@ pub(super) fn from_go_style(
             converted.push(word);
             continue;
         }
-        // The first positional argument ends the flags, so insert `--`. Skip that where a
-        // subcommand is expected, so that clap reports the word as an unknown subcommand.
+        // Go stops parsing flags at the first positional argument. Insert `--` to make clap do the
+        // same. If a subcommand is expected here, omit the `--` so that clap reports an unknown
+        // subcommand.
         if !scope.command.has_subcommands() {
             converted.push(OsString::from("--"));
         }
@@ -147,7 +150,8 @@ fn split(word: &OsStr) -> Result<Option<Flag<'_>>, FlagError> {
     }))
 }
 
-/// The command whose flags are read, and the global flags that it inherits from its parents.
+/// The flags that are valid at this point of the command line: those of the current subcommand, and
+/// the global flags of its parents.
 struct Scope<'c> {
     command: &'c Command,
     globals: Vec<&'c Arg>,

@@ -1,9 +1,10 @@
-//! `discover addrs`: the command line of go-discover.
+//! `discover addrs`: imitates the CLI of go-discover, the library behind Consul's cloud auto-join.
 //!
-//! The words are joined by single spaces to one string. Its addresses are printed on one line,
-//! which is empty if there are none. The log goes to standard error, unless `-q` is given. There
-//! are two differences to go-discover: errors are always printed, and the exit code is 3 if the
-//! result is incomplete (for example, one region could not be read).
+//! The arguments are joined with spaces into one `provider=...` string. The addresses found are
+//! printed on one line, which may be empty. Logs go to standard error unless `-q` is given.
+//!
+//! Unlike go-discover, this command always prints errors. It also exits with code 3 if the result
+//! is incomplete, for example because one region could not be read.
 
 use quorate_providers::{Io, Limits, PROVIDERS};
 

@@ -4,8 +4,8 @@ use quorate_providers::{Fate, Instance};
 
 use super::lookups::{Finished, Outcome};
 
-/// The `-explain` output for one lookup: a line for each step that the provider took, each place it
-/// searched and each instance it saw, in the provider's order, followed by a summary.
+/// Formats the `-explain` output for one lookup. It lists the steps taken, the places searched and
+/// the cloud instances found, and ends with a summary.
 pub(super) fn lines(finished: &Finished<'_>) -> Vec<String> {
     let steps = finished.notes.steps().into_iter();
     let steps = steps.map(|step| format!("step: {step}"));

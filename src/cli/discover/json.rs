@@ -12,8 +12,8 @@ use super::lookups::{Finished, Lookups, Outcome};
 use super::{Count, World, explain};
 use crate::agent::chain;
 
-/// Waits for all lookups and prints the object. Errors are included in the object, and also printed
-/// on standard error.
+/// Waits for all lookups, then prints their results as one JSON object. Errors appear both in the
+/// JSON and on standard error.
 pub(super) async fn print(lookups: Lookups<'_>, is_explained: bool, world: &mut World) -> Count {
     let mut all = Vec::new();
     lookups

@@ -1,5 +1,5 @@
-//! Looks up several `provider=...` strings at the same time, so that one that hangs or fails does
-//! not delay the others.
+//! Looks up several `provider=...` strings concurrently, so that a slow or failing lookup does not
+//! delay the rest.
 
 use std::collections::BTreeSet;
 
@@ -116,7 +116,8 @@ impl<'a> Lookups<'a> {
         }
     }
 
-    /// Labels an output line with the position of its `provider=...` string, if several were given.
+    /// Prefixes `line` with a label such as `string 2:`, to show which `provider=...` argument it
+    /// is about. Adds no label if there is only one argument.
     fn named(&self, finished: &Finished<'_>, line: String) -> String {
         if self.texts.len() > 1 {
             format!("string {}: {line}", finished.index + 1)
@@ -126,7 +127,8 @@ impl<'a> Lookups<'a> {
     }
 }
 
-/// The errors of a result, each with its causes on separate lines.
+/// Returns the error messages for a lookup. Even a successful lookup can have some, if a region
+/// could not be read or no address was found.
 pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
     match &finished.outcome {
         Outcome::Refused(error) => vec![query_error(finished.text, error)],

@@ -1,9 +1,11 @@
-//! `discover`: parses, checks and resolves `provider=...` strings as an agent would, and prints the
-//! addresses. `discover addrs` is go-discover's own command line.
+//! `discover`: resolves `provider=...` strings as an agent would, and prints the addresses.
+//! `discover addrs` imitates the CLI of go-discover, the library behind Consul's cloud auto-join.
 //!
-//! Results go to standard output, and everything else to standard error. Exit codes: 0 for a
-//! complete answer, even an empty one; 1 for an error; 2 for fewer addresses than `-at-least`; 3
-//! for an incomplete answer, which has "gaps": parts, such as a region, that could not be read.
+//! Results go to standard output, and everything else to standard error.
+//!
+//! The exit code is 0 for a complete result, even if it is empty, and 1 for an error. It is 2 if
+//! fewer addresses were found than `-at-least` requires. It is 3 if the result is incomplete, for
+//! example because one region could not be read.
 
 mod addrs;
 mod explain;
@@ -109,13 +111,14 @@ struct Count {
     found: usize,
     /// How many lookups returned an answer, complete or not.
     answered: usize,
-    /// How many `provider=...` strings got no answer, plus the number of parts (such as regions)
-    /// that could not be read.
+    /// Number of failures. A failed lookup counts once. An incomplete lookup counts once for each
+    /// part, such as a region, that it could not read.
     missing: usize,
 }
 
 impl Count {
-    /// Counts a result. The caller sets `found`, after removing duplicate addresses.
+    /// Adds one lookup to the totals, except to `found`. The caller sets that field after it has
+    /// removed duplicate addresses.
     const fn add(&mut self, outcome: &Outcome) {
         match outcome {
             Outcome::Refused(_) | Outcome::Failed(_) => self.missing += 1,
@@ -126,7 +129,8 @@ impl Count {
         }
     }
 
-    /// The exit code. Too few addresses take precedence over an incomplete result.
+    /// Returns the exit code. If the result is incomplete and also has fewer than `at_least`
+    /// addresses, the code for too few addresses wins.
     const fn code(self, at_least: usize) -> u8 {
         if self.answered == 0 {
             FAILED
@@ -190,8 +194,9 @@ impl Discover {
         })
     }
 
-    /// As in Go, options end at the first `provider=...` string. A later option would become part
-    /// of that string, so it is refused.
+    /// Fails if an option follows the first `provider=...` argument. As in Go, option parsing stops
+    /// at the first positional argument, so the option would be read as part of the provider
+    /// string.
     fn refuse_late_options(&self) -> Result<(), Failure> {
         match self.words.iter().skip(1).find(|word| word.starts_with('-')) {
             Some(word) => {
@@ -203,8 +208,8 @@ impl Discover {
         }
     }
 
-    /// Refuses options that `discover addrs` does not support. That command mirrors go-discover,
-    /// which has none of them.
+    /// Fails if an option was given that `discover addrs` does not support. That command imitates
+    /// the go-discover tool, which lacks these options.
     fn check_addrs_options(&self) -> Result<(), Failure> {
         let unsupported = [
             (self.offline.parse, "-parse"),
@@ -223,8 +228,8 @@ impl Discover {
     }
 }
 
-/// The error for an invalid `provider=...` string, followed by the string with the position of the
-/// error marked.
+/// Formats the error for an invalid `provider=...` string. Where possible, the message repeats the
+/// string and marks the mistake.
 fn query_error(text: &str, error: &QueryError) -> String {
     let words = chain("Error in the string", error);
     let Some(picture) = quorate_providers::picture(text, error) else {

@@ -5,8 +5,8 @@ use serde_json::{Map, Value};
 
 use super::{DONE, FAILED, World, query_error};
 
-/// Prints the `key=value` pairs of each `provider=...` string as a JSON object, or where its syntax
-/// is wrong.
+/// Prints the `key=value` pairs of each `provider=...` string as a JSON object. If a string does
+/// not parse, prints the syntax error instead.
 pub(super) fn parse(texts: &[String], show_secrets: bool, world: &mut World) -> u8 {
     let mut code = DONE;
     for text in texts {
@@ -40,7 +40,8 @@ fn object(pairs: Vec<(String, String)>, show_secrets: bool) -> Map<String, Value
     pairs.into_iter().map(shown).collect()
 }
 
-/// Prints each valid `provider=...` string as it was parsed, and the errors of the others.
+/// Validates each `provider=...` string. Prints the parsed form if the string is valid, and the
+/// errors if not.
 pub(super) fn check(texts: &[String], world: &mut World) -> u8 {
     let mut code = DONE;
     for text in texts {

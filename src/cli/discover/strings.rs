@@ -1,13 +1,15 @@
 //! Finds the `provider=...` strings in the words of a command line.
 //!
-//! This module does no I/O. If a string was not quoted, the shell has split it into words, which
-//! are joined again. If there are several providers, each word with a `provider=` begins a new
-//! string, and the following words belong to it. Quotes that the shell removed from a value, as in
-//! `tag_value="a b"`, are restored.
+//! The shell splits an unquoted string such as `provider=aws region=eu-west-1` into several
+//! arguments. This module joins them again. Each further `provider=` starts a new string.
+//!
+//! The shell also strips the quotes from `tag_value="a b"`, so this module puts them back. It does
+//! no I/O.
 
 use quorate_providers::read_pairs;
 
-/// The `provider=...` strings in their order; at least one if there is a word.
+/// Groups command-line arguments into `provider=...` strings, keeping their order. The result is
+/// empty only if `words` is empty.
 pub(super) fn of_words(words: &[String]) -> Vec<String> {
     let starts = words.iter().filter(|word| names_provider(word)).count();
     let mut strings: Vec<Vec<&str>> = Vec::new();
@@ -59,8 +61,9 @@ fn is_bare(key: &str) -> bool {
     !key.is_empty() && !key.contains([' ', '"'])
 }
 
-/// Whether quotes may be restored around the value of a `key=value` word. A value that begins with
-/// `=` or contains quotes is left unchanged, so that the parser reports the error.
+/// Whether it is safe to put quotes around the value of a `key=value` argument. A malformed value,
+/// such as one that starts with `=` or contains a quote, stays unquoted so that the parser reports
+/// it.
 fn is_plain(value: &str) -> bool {
     !value.is_empty() && !value.starts_with([' ', '=']) && !value.contains(['"', '\n'])
 }

@@ -67,7 +67,7 @@ impl Delete {
         Ok(())
     }
 
-    /// Checks for options that exclude each other, in Consul's order.
+    /// Rejects invalid combinations of options. The checks run in the same order as in Consul.
     fn check(&self, key: &str) -> Result<(), Failure> {
         if key.is_empty() && !self.recurse {
             return Err(missing_key());

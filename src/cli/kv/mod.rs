@@ -1,5 +1,7 @@
-//! `kv`: keys and values. A leading slash of a key is removed, because users often type one
-//! although keys never begin with a slash.
+//! `kv`: reads and writes the key-value store.
+//!
+//! Keys never begin with a slash, but users often type one. These commands therefore treat
+//! `/app/mode` as `app/mode`.
 
 mod delete;
 mod get;
@@ -44,8 +46,8 @@ fn one_key(args: &[String]) -> Result<&str, Failure> {
     }
 }
 
-/// Reads a DATA argument: up to `limit` bytes of `@FILE` or of standard input (`-`), or else the
-/// argument itself.
+/// Returns the bytes that a DATA argument stands for. `@FILE` reads a file and `-` reads standard
+/// input, each up to `limit` bytes. Any other argument is the data itself.
 fn read_data(data: &str, limit: u64, world: &mut World) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let mut read = |from: &mut dyn Read| from.take(limit).read_to_end(&mut bytes);
@@ -76,7 +78,8 @@ fn missing_key() -> Failure {
     Failure::new("Error! Missing KEY argument")
 }
 
-/// Decodes the response to a write: false if its condition, such as `-cas`, was not met.
+/// Returns whether the agent applied a write. A conditional write, such as one with `-cas`, yields
+/// false if the condition was not met.
 fn is_done(answer: Result<Got, ClientError>) -> Result<bool, ClientError> {
     answer.and_then(|got| got.json())
 }

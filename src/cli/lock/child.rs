@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 
 /// How long the program may take to exit after SIGTERM. As in Consul.
 const GRACE: Duration = Duration::from_secs(5);
-/// How often a stopping process group is polled. Polling is needed because only direct children can
-/// be waited for.
+/// Interval between checks of whether the child's process group has exited. The group may contain
+/// grandchildren, and a process can `wait` only for its direct children.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// A running program.
@@ -46,8 +46,8 @@ impl Child {
         })
     }
 
-    /// Waits for the program to exit, and forwards SIGHUP to it. Otherwise a closed terminal would
-    /// end only this command, and the program would continue without the lock.
+    /// Waits for the child to exit, and forwards SIGHUP to it meanwhile. Otherwise, closing the
+    /// terminal would kill only `quorate lock`, and the child would keep running without the lock.
     pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let mut hangup = signal(SignalKind::hangup())?;
         loop {

@@ -1,8 +1,9 @@
-//! Locks and semaphores in the key-value store, laid out as Consul's client libraries do it, so
-//! that this command and programs that use those libraries can share them.
+//! Locks and semaphores in the key-value store. The keys have the same layout as in Consul's client
+//! libraries, so `quorate lock` can share a lock with programs that use those libraries.
 //!
-//! A lock is the key `PREFIX/.lock`, held by a session. For a semaphore, that key lists the
-//! holders, and each contender holds the key `PREFIX/SESSION` to show that it is alive.
+//! To take a lock, a session acquires the key `PREFIX/.lock`. For a semaphore, that key's value
+//! lists the holders instead. Each session that wants the semaphore also acquires its own key,
+//! `PREFIX/SESSION`, to show that it is alive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,8 +27,8 @@ const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 const TTL: Duration = Duration::from_secs(15);
 /// How long one blocking read waits. As in Consul.
 const WAIT: &str = "15s";
-/// Delay after a failed request, and between attempts during a lock delay (the time for which a key
-/// cannot be locked after its holder's session has ended).
+/// How long to wait before retrying a failed request or a refused attempt to lock. The servers
+/// refuse to lock a key for a while after its holder's session has ended (the "lock delay").
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Why a lock cannot be used.
@@ -132,8 +133,9 @@ impl Contender {
                 } else if self.try_acquire().await? {
                     return Ok(());
                 } else if let Ok(changed) = timeout(RETRY, self.read(state.index)).await {
-                    // The lock looked free but was refused, perhaps because of a lock delay. The
-                    // read above has a timeout because the end of that delay would not wake it.
+                    // The lock looked free, but acquiring it failed. A key stays blocked for a
+                    // while after its holder's session ends. A blocking read does not return when
+                    // that period is over, hence the timeout above.
                     state = changed?;
                 }
             }
@@ -171,13 +173,14 @@ impl Contender {
     /// Releases the lock, ends the session, and deletes the key if no other session holds it.
     pub(super) async fn release(self) -> Result<(), LockError> {
         if !self.is_semaphore() {
-            // Release the key first: destroying a session that holds it would start the lock delay.
+            // Release the key first. Destroying a session that still holds the key would keep
+            // others from locking it for a while (the "lock delay").
             self.write(&self.key(), ("release", &self.session), Bytes::new())
                 .await?;
         }
         self.on_session("/v1/session/destroy/").await?;
-        // Delete the key if it is unused. A failure is harmless, because other contenders ignore
-        // listed holders whose session has ended.
+        // Delete the key if nobody holds it. If this fails, a semaphore's key may still list this
+        // session as a holder. That is harmless, because readers ignore ended sessions.
         if let Ok(state) = self.read(0).await
             && state.holders.is_empty()
             && state.version > 0
@@ -214,8 +217,8 @@ impl Contender {
             .map(drop)
     }
 
-    /// Reads the lock's current holders. With an index above 0, it first waits up to [`WAIT`] for a
-    /// change.
+    /// Reads the lock's current holders. A nonzero `index`, taken from an earlier read, makes this
+    /// a blocking query: it waits up to [`WAIT`] for a change since that read.
     async fn read(&self, index: u64) -> Result<LockState, LockError> {
         let (key, after) = (self.key(), index.to_string());
         let mut params = self.server.params();
@@ -264,7 +267,8 @@ impl Contender {
         Ok(state)
     }
 
-    /// Writes the holders of a semaphore; false if another contender has changed them meanwhile.
+    /// Writes the semaphore's list of holders with a compare-and-set. Returns false if the list has
+    /// changed since `state` was read.
     async fn write_holders(&self, state: LockState) -> Result<bool, ClientError> {
         let holders = state.holders.into_iter().map(|id| (id, true)).collect();
         let value = json!(Semaphore {

@@ -1,5 +1,5 @@
-//! `lock`: runs a program while a lock is held, so that only one such program runs in the cluster,
-//! or with `-n` only a few.
+//! `lock`: runs a program while holding a cluster-wide lock. With `-n`, the lock is a semaphore
+//! that admits that many holders.
 //!
 //! If the lock is lost, the program is stopped, because another holder may already be running.
 
@@ -123,7 +123,8 @@ impl Lock {
         // As in Consul, zero means no limit.
         let timeout = self.timeout.filter(|time| !time.is_zero());
         let acquiring = async {
-            // Try once before the timer starts, so that even a tiny timeout acquires a free lock.
+            // Try once before starting the timer, so that a free lock is acquired even with a very
+            // short `-timeout`.
             if contender.try_acquire().await? {
                 return Ok(true);
             }

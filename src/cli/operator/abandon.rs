@@ -18,8 +18,8 @@ pub(in crate::cli) struct Abandon {
 }
 
 impl Abandon {
-    /// Sends the request to one agent only. If other servers report the same stuck bootstrap, run
-    /// the command for each of them.
+    /// Tells one server to abandon its stuck bootstrap attempt. If other servers are stuck too, the
+    /// operator runs the command against each of them.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/bootstrap/abandon";

@@ -24,7 +24,8 @@ pub(in crate::cli) struct GetConfig {
 }
 
 impl GetConfig {
-    /// Queries the leader, or with `-stale` any server.
+    /// Prints the autopilot configuration. The leader answers the query, unless `-stale` allows any
+    /// server to answer.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let config = fetch_config(&client, &self.read.params()).await?;
@@ -83,7 +84,8 @@ pub(in crate::cli) struct SetConfig {
 }
 
 impl SetConfig {
-    /// Reads the settings, changes them, and writes them if they have not changed in between.
+    /// Updates the autopilot settings with a read-modify-write. The write fails if someone else has
+    /// changed the settings since the read.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail =
             |why: String| Failure::new(format!("Error setting Autopilot configuration: {why}"));
@@ -150,7 +152,7 @@ pub(in crate::cli) struct State {
 }
 
 impl State {
-    /// Sends the request to the agent, which forwards it to the leader.
+    /// Fetches the autopilot state from the leader, through the agent, and prints it.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |why: String| Failure::new(format!("Error querying Autopilot state: {why}"));
         let client = self.agent.client(&world.env)?;

@@ -20,7 +20,8 @@ pub(in crate::cli) struct ListPeers {
 }
 
 impl ListPeers {
-    /// Queries the leader, or with `-stale` any server, and prints a table.
+    /// Prints the raft peers as a table. The leader answers the query, unless `-stale` allows any
+    /// server to answer.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/raft/configuration";
@@ -71,8 +72,8 @@ fn rows(servers: &[RaftServerJson]) -> Vec<Vec<String>> {
     rows
 }
 
-/// The last log index of `server`; `None` if the server that handled the request does not know it.
-/// The leader knows the index of every server that has responded to it.
+/// Returns the last log index of `server`, or `None` if the API reported 0, which means unknown.
+/// The leader learns a follower's index once that follower has responded.
 fn last_index(server: &RaftServerJson) -> Option<u64> {
     Some(server.last_index).filter(|index| *index > 0)
 }

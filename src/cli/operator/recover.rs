@@ -1,7 +1,7 @@
 //! `operator raft recover`: recovers a cluster that has lost its quorum for good.
 //!
-//! It works on the data directory of a stopped server. It prints the stored state, what will be
-//! lost and what will be done, and changes something only with `--apply`.
+//! The command works on the data directory of a stopped server. It prints the stored state, what
+//! the recovery would lose, and the planned steps. Nothing is changed without `--apply`.
 
 use std::path::PathBuf;
 

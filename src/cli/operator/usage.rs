@@ -54,7 +54,8 @@ struct Counts {
 }
 
 impl Instances {
-    /// Queries the leader, or with `-stale` any server.
+    /// Prints the usage counts. The leader answers the query, unless `-stale` allows any server to
+    /// answer.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let report = self.fetch(&client).await;

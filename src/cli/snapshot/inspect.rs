@@ -35,7 +35,8 @@ pub(in crate::cli) struct Inspect {
     kvfilter: Option<String>,
 }
 
-/// The count and total encoded size in bytes of snapshot entries, per entry type or key prefix.
+/// Maps each entry type or key prefix to its number of snapshot entries and their total encoded
+/// size in bytes.
 #[derive(Debug, Default)]
 struct Tally(BTreeMap<String, (usize, usize)>);
 
@@ -89,8 +90,8 @@ impl Inspect {
     }
 }
 
-/// Counts the entries of each type, under Consul's type names. For example, `Register` covers
-/// nodes, services and checks.
+/// Counts the snapshot's entries by type. The type names match Consul's, so nodes, services and
+/// checks all count as `Register`.
 fn by_type(state: &State) -> Tally {
     let mut tally = Tally::default();
     let prefix = String::new();

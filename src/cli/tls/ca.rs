@@ -20,7 +20,7 @@ pub(in crate::cli) struct Create {
     #[arg(long = "common-name", value_name = "NAME")]
     common_name: Option<String>,
 
-    /// Ignored: it names the trust domain of a service mesh
+    /// Ignored; Consul uses this option to name the trust domain of its service mesh
     #[arg(long = "cluster-id", hide = true)]
     _cluster_id: Option<String>,
 

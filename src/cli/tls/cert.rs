@@ -7,10 +7,11 @@ use super::{check_word, file_names, save};
 use crate::cli::{Failure, World};
 use crate::tls::make::Wish;
 
-/// The placeholder for the domain in the default names of the CA's files.
+/// A placeholder in the default paths of the CA's certificate and key. It is replaced with the
+/// value of `-domain`.
 const DOMAIN: &str = "#DOMAIN#";
-/// How many sequence numbers are tried to find an unused file name; far more than the certificates
-/// in any real directory.
+/// Certificate files are numbered, as in `dc1-server-consul-0.pem`. The search for an unused number
+/// stops at this limit, which no real directory comes close to.
 const NUMBERS: u32 = 100_000;
 
 /// Create a certificate and its key: DC-server-DOMAIN-N.pem or DC-client-DOMAIN-N.pem, and -key.pem

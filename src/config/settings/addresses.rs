@@ -109,7 +109,8 @@ fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
         }
         Ok(addr)
     });
-    // Skip automatic selection if either address was invalid, to avoid a misleading second error.
+    // Do not pick an address automatically if `bind_addr` or `advertise_addr` was invalid. That
+    // could add a second, misleading error.
     let is_valid = !it.report.is_invalid("bind_addr") && !it.report.is_invalid(it.setting.key);
     given.or_else(|| is_valid.then(|| choose_advertise(it, it.config.bind_addr)))
 }
@@ -158,7 +159,8 @@ fn choose_advertise(it: &mut Reader<'_>, bind: IpAddr) -> IpAddr {
     bind
 }
 
-/// Returns the tagged addresses so far, with this setting's address added under `name`.
+/// Reads an `advertise_addr_*` setting. Returns a copy of the `tagged_addresses` map with the
+/// address inserted under `name`.
 fn tag(it: &mut Reader<'_>, name: &str) -> Option<BTreeMap<String, String>> {
     let addr = it.template(parse_ip)?;
     let mut all = it.config.tagged_addresses.clone();
@@ -172,7 +174,8 @@ fn tag(it: &mut Reader<'_>, name: &str) -> Option<BTreeMap<String, String>> {
     Some(all)
 }
 
-/// The `advertise_addr*` settings override entries with the same name, such as `lan_ipv4`.
+/// Reads the `tagged_addresses` setting. The `advertise_addr_*` settings take precedence: for
+/// example, `advertise_addr_ipv4` replaces the entry `lan_ipv4`.
 fn tagged_addresses(it: &mut Reader<'_>) -> Option<BTreeMap<String, String>> {
     let mut all = it.map(|name, addr| {
         if name.contains(char::is_whitespace) {
@@ -203,8 +206,8 @@ fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
     (it.value()?.to_i128()? >= 0).then(|| u16::read(it).unwrap_or_default())
 }
 
-/// HTTPS needs a certificate. Without one the port stays closed, with a warning; if HTTP is off
-/// too, that is an error.
+/// Reads `ports.https`. If no certificate is configured, the port stays closed and this reports a
+/// warning. If plain HTTP is disabled too, it reports an error instead.
 fn https_port(it: &mut Reader<'_>) -> Option<u16> {
     const NO_CERTIFICATE: &str = "needs a certificate; set cert_file and key_file in tls.https";
     let port = optional_port(it).filter(|port| *port > 0)?;
@@ -282,7 +285,8 @@ fn parse_ips(text: &str) -> Result<Vec<IpAddr>, String> {
     unique_words(text).map(parse_ip).collect()
 }
 
-/// The words of a string, each once: two templates may produce the same address.
+/// Splits `text` at whitespace and drops duplicates. Duplicates arise when two templates expand to
+/// the same address.
 fn unique_words(text: &str) -> impl Iterator<Item = &str> {
     let mut seen = BTreeSet::new();
     text.split_whitespace()
@@ -298,7 +302,7 @@ pub(super) fn parse_ip(text: &str) -> Result<IpAddr, String> {
     addr.map_err(|_no_address| "must be an ip address".to_owned())
 }
 
-/// Addresses as they are written in a file.
+/// Joins addresses with spaces, as in a configuration file.
 fn joined(addrs: &[impl ToString]) -> String {
     let addrs = addrs.iter().map(ToString::to_string);
     addrs.collect::<Vec<_>>().join(" ")
