@@ -1,9 +1,11 @@
-//! A parser for the YAML that configuration files use, into JSON values.
+//! Parses YAML into JSON values. Only the subset of YAML that configuration files use is supported.
 //!
-//! This module does no I/O. Plain `null`, `true`, `false` and whole numbers are converted; every
-//! other scalar stays a string. It supports one document, string keys, and aliases up to a limit,
-//! but no merge keys. An error is a phrase with the line number. It quotes at most one character of
-//! the text, because the text may contain secrets.
+//! This module does no I/O. It converts unquoted `null`, `true`, `false` and whole numbers; every
+//! other scalar stays a string. The input must be one document with string keys. Aliases are
+//! supported up to a limit, but merge keys are not.
+//!
+//! Error messages include the line number. They quote at most one character of the input, because
+//! the input may contain secrets.
 
 use std::collections::HashMap;
 
@@ -13,8 +15,8 @@ use serde_json::{Map, Value};
 /// How deep lists and maps may be nested. Host lists need three levels.
 const DEPTH_MAX: usize = 32;
 
-/// Maximum number of values, including copies made by aliases. This allows ten for each of 100,000
-/// machines.
+/// Maximum number of values in a document, including copies made by aliases. This is enough for a
+/// list of 100,000 machines with ten values each.
 const VALUES_MAX: usize = 1_000_000;
 
 /// Parses a string with one document.
@@ -87,8 +89,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Adds a parsed value to the innermost open list or map. In a map, values alternate between
-    /// being a key and being that key's value.
+    /// Adds a parsed value to the innermost open list or map. A map entry takes two calls: the
+    /// first call passes the key, and the second passes the value.
     fn add(&mut self, value: Value, anchor: usize, values: usize) -> Result<(), &'static str> {
         self.values = self.values.saturating_add(values);
         if self.values > VALUES_MAX {

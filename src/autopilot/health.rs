@@ -32,9 +32,11 @@ impl View {
         self.peers.iter().map(of).collect()
     }
 
-    /// The leader is always healthy. Another server is healthy if gossip sees it alive, it
-    /// responded recently and its log does not lag too far. Two heartbeat intervals are added to
-    /// the contact threshold, so that one lost response does not make a server unhealthy.
+    /// Returns whether `peer` is healthy. The leader always is. Any other server must be alive in
+    /// gossip, have responded recently, and not lag too far behind in the log.
+    ///
+    /// "Recently" means within `last_contact_threshold` plus two heartbeat intervals. The margin
+    /// keeps one lost response from making a server unhealthy.
     pub(super) fn is_healthy(&self, peer: &Peer) -> bool {
         if peer.raft_id == self.own {
             return true;

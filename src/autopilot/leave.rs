@@ -12,8 +12,9 @@ pub struct QuorumBreaks {
     pub rest: Vec<(String, bool)>,
 }
 
-/// Checks whether this server's leave would break the quorum, that is, whether the remaining voters
-/// (not counting those also leaving) lack a live majority. The last voter may always leave.
+/// Checks whether the cluster would lose its quorum if server `own` left. Returns `None` if a
+/// majority of the remaining voters is alive. Voters that are also leaving do not count as
+/// remaining. The last voter may always leave.
 pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<QuorumBreaks> {
     let voters = || peers.iter().filter(|peer| peer.is_voter);
     if !voters().any(|peer| peer.raft_id == own) {

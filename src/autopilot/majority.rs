@@ -1,13 +1,15 @@
-//! Quorum arithmetic for checking an operator's change of the voters.
+//! Quorum calculations that check whether an operator can safely change the set of voters.
 
 use std::collections::BTreeSet;
 
 use crate::types::RaftId;
 
-/// Whether every majority of one set of voters shares a server with every majority of another.
+/// Returns whether every majority of the voter set `one` overlaps every majority of the voter set
+/// `other`.
 ///
-/// If so, the two sets cannot each confirm a different leader, regardless of which servers know
-/// about the change (Raft dissertation, section 4.1). False if either set is empty.
+/// If so, switching between the two configurations cannot produce two leaders, even if only some
+/// servers know of the switch (Raft dissertation, section 4.1). Returns `false` if either set is
+/// empty.
 pub fn majorities_meet(one: &BTreeSet<RaftId>, other: &BTreeSet<RaftId>) -> bool {
     if one.is_empty() || other.is_empty() {
         return false;

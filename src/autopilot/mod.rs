@@ -79,10 +79,10 @@ pub struct View {
     pub peers: Vec<Peer>,
     /// The leader's own last log index.
     pub last_index: u64,
-    /// How many servers the cluster was meant to have, `bootstrap_expect`; `None` if no server
-    /// announces a value.
+    /// The intended number of servers, taken from the `bootstrap_expect` setting that servers
+    /// announce by gossip. `None` if no server announces it.
     pub expected: Option<usize>,
-    /// Learners that were healthy for the whole stabilisation time.
+    /// The learners that have been healthy for long enough to be promoted.
     pub stable: Vec<RaftId>,
     /// Servers that an operator removed. They stay out until their data directory is wiped.
     pub removed: BTreeSet<RaftId>,
@@ -115,9 +115,11 @@ pub enum Duty {
 pub enum Cause {
     /// The server left, voluntarily or through `force-leave`.
     Left,
-    /// Another raft node has the server's name: its disk was wiped or its machine replaced.
+    /// A server with the same name but a different raft id has appeared. This happens when a disk
+    /// is wiped or a machine is replaced.
     Replaced,
-    /// The server is dead, and either has a replacement or is surplus. It may rejoin later.
+    /// The server is dead and no longer needed: a replacement is ready, or the cluster has enough
+    /// voters without it. The server may rejoin later.
     Dead,
     /// An operator removed the server.
     Removed,
@@ -126,8 +128,8 @@ pub enum Cause {
 impl View {
     /// The next change to make, if any.
     ///
-    /// Removals come before additions, so that a replaced server's vote is gone before its
-    /// successor is counted.
+    /// Removals come before additions. A replaced server thus stops counting towards the quorum
+    /// before its replacement starts to count.
     pub fn duty(&self) -> Option<Duty> {
         plan::removal(self)
             .or_else(|| plan::update(self))

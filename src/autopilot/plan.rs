@@ -27,11 +27,13 @@ impl View {
     }
 }
 
-/// Removes a peer that has left or was replaced by a live server with the same name and another
-/// raft id. The leader never removes itself for these reasons.
+/// Finds a peer to remove because it has left or been replaced. A peer has been replaced if a live
+/// server has the same name but a different raft id. The leader never removes itself for these
+/// reasons.
 ///
-/// Also completes a removal that an operator requested, even of the leader, because the server that
-/// recorded the request may have crashed before changing the configuration.
+/// This also finishes removals that an operator requested. A previous leader may have recorded such
+/// a request and crashed before changing the configuration. In this case the leader may remove
+/// itself.
 pub(super) fn removal(view: &View) -> Option<Duty> {
     view.peers.iter().find_map(|peer| {
         let cause = if view.removed.contains(&peer.raft_id) {
@@ -41,8 +43,8 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
         } else {
             cause_of_removal(view, peer)?
         };
-        // When removing a server that left, count other leaving voters as alive while they respond.
-        // Servers that leave together can then commit each other's removal.
+        // Several voters may leave at the same time. Count the other leaving voters towards the
+        // quorum as long as they respond, so that they can commit each other's removal.
         let may_go = match cause {
             Cause::Left => {
                 keeps_quorum_counting(view, peer, |rest| is_leaving_but_responsive(view, rest))
@@ -59,7 +61,8 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
     })
 }
 
-/// Whether enough voters are alive without this peer to keep a quorum, and to commit its removal.
+/// Returns whether a majority of the other voters is alive, so that they can commit the removal of
+/// `without` and keep a quorum.
 fn keeps_quorum(view: &View, without: &Peer) -> bool {
     keeps_quorum_counting(view, without, |_| false)
 }
@@ -94,7 +97,8 @@ fn cause_of_removal(view: &View, peer: &Peer) -> Option<Cause> {
     successor.map(|_alive_with_another_disk| Cause::Replaced)
 }
 
-/// Updates a peer's address to the one in gossip. All addresses may change at once.
+/// Finds a peer whose address in the raft configuration differs from its address in gossip, and
+/// returns the update. This may apply to all peers at once.
 pub(super) fn update(view: &View) -> Option<Duty> {
     let moved = |server: &&Server| {
         view.peer(server.raft_id)
@@ -116,14 +120,17 @@ pub(super) fn addition(view: &View) -> Option<Duty> {
         .map(|server| Duty::Add(server.clone()))
 }
 
-/// Promotes a learner that has been healthy for the stabilisation time, and removes a dead voter
-/// that has a replacement or is surplus. Failures alone never shrink the cluster below
-/// `bootstrap_expect` or `min_quorum`. A dead learner needs no replacement to be removed.
+/// Chooses a learner to promote or a dead server to remove.
 ///
-/// When a learner replaces a dead voter, the two steps are ordered to keep the quorum size
-/// constant. With an odd number of voters, the dead one is removed first: three voters and two both
-/// have a quorum of two. With an even number, the learner is promoted first: four voters and five
-/// both have a quorum of three. The learner also goes first if `min_quorum` forbids the removal.
+/// A learner is promoted once it has been healthy for long enough. A dead voter is removed if a
+/// learner can replace it, or if the cluster has more voters than it needs. Failures alone never
+/// shrink the cluster below `bootstrap_expect` or `min_quorum`. A dead learner is removed without a
+/// replacement.
+///
+/// Replacing a dead voter takes two steps, which are ordered so that the quorum size stays the
+/// same. With an odd number of voters, the removal comes first: going from 3 voters to 2 keeps the
+/// quorum at 2. With an even number, the promotion comes first: going from 4 voters to 5 keeps the
+/// quorum at 3. The promotion also comes first if `min_quorum` forbids the removal.
 pub(super) fn succession(view: &View) -> Option<Duty> {
     let peers = || view.peers.iter();
     let is_ready = |peer: &&Peer| view.stable.contains(&peer.raft_id) && view.is_healthy(peer);

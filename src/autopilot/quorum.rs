@@ -37,8 +37,10 @@ pub enum Absence {
     OtherDisk,
 }
 
-/// The missing voters, if the available voters are not a majority. A voter is available if gossip
-/// sees it alive and it is not in `deaf`, the servers whose server port does not answer.
+/// Checks whether the cluster has lost its quorum, and if so, returns the missing voters.
+///
+/// A voter is missing if it is not alive in gossip, or if it is in `deaf`. `deaf` lists the servers
+/// whose RPC port does not respond.
 pub fn quorum_lost(
     peers: &[Peer],
     servers: &[Server],

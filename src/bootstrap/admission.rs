@@ -39,15 +39,17 @@ pub enum Shut {
     /// This server also knows of another cluster, and joins neither.
     #[error("this server has also discovered cluster {0}")]
     Ambiguous(ClusterId),
-    /// This server is taking part in a bootstrap proposal that the message does not belong to.
+    /// This server is busy with an attempt to bootstrap the given cluster, and cannot accept the
+    /// message as part of that attempt.
     #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// This server has refused the attempt to bootstrap the sender's cluster (rule 9 of
     /// `src/docs/one-cluster.md`).
     #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
-    /// The sender's cluster is not known to have committed yet, and this server has not promised to
-    /// be one of its initial members.
+    /// The sender's cluster may still be bootstrapping: it is not known to have committed an entry.
+    /// Only its initial voters accept its messages at that stage, and this server has not agreed to
+    /// be one.
     #[error("this server is not a member of the proposed cluster {0}")]
     NotMember(ClusterId),
     /// This server has raft data, but no record of which cluster the data belongs to.
@@ -93,8 +95,9 @@ pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admiss
     }
 }
 
-/// Handles a raft message on a server that is in no cluster and no bootstrap attempt. The server
-/// joins the sender's cluster if that cluster has committed an entry and no other cluster is known.
+/// Decides on a raft message when this server neither belongs to a cluster nor takes part in a
+/// bootstrap. This server joins the sender's cluster if that cluster has committed an entry and is
+/// the only known cluster.
 fn blank(ledger: &Ledger, speech: Speech) -> Admission {
     let other = ledger
         .heard()

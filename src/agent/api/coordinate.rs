@@ -1,7 +1,8 @@
 //! Publishes this agent's network coordinate in the catalogue.
 //!
-//! A coordinate changes a little with every probe. It is written only if it has moved away from the
-//! stored one, and less and less often if it keeps moving, as it does on an overloaded host.
+//! A coordinate estimates round-trip times to other agents, and changes a little with every gossip
+//! probe. The agent writes its coordinate only if it is far enough from the catalogue's copy. If
+//! the coordinate keeps moving, as on an overloaded host, the agent writes less and less often.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +17,21 @@ use crate::http::{Consistency, Node, NodeError, Read};
 use crate::state::{Answer, Command, Query};
 use crate::types::Coordinate;
 
-/// Delay before the coordinate is first compared with the stored one. Ten gossip probes give a
-/// usable estimate.
+/// How long the agent waits before it first tries to publish its network coordinate. The coordinate
+/// needs about ten gossip probes to become usable.
 const FIRST_AFTER: Duration = Duration::from_secs(10);
 
-/// Minimum interval between comparisons with the stored coordinate (Consul's
-/// `sync_coordinate_interval_min`).
+/// Minimum interval between checks of whether the network coordinate must be published again
+/// (Consul's `sync_coordinate_interval_min`).
 const INTERVAL: Duration = Duration::from_secs(15);
 
-/// Maximum interval between comparisons, so that a real move is still published within minutes.
+/// Upper limit for the growing interval between checks of the network coordinate. It ensures that a
+/// real change is still published within minutes.
 const INTERVAL_MAX: Duration = Duration::from_mins(4);
 
-/// Each cluster member adds up to this much jitter to the interval. Larger clusters thus compare
-/// less often, which keeps the total at no more than eight comparisons per second on average.
+/// Spreads out the coordinate checks in a large cluster. Before each check, an agent waits a random
+/// extra time of up to this value times the number of members. The whole cluster thus averages at
+/// most eight checks per second.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
 /// Minimum distance that the coordinate must move to be published again, in seconds of round-trip
@@ -36,8 +39,9 @@ const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 /// availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 
-/// A move is published only if it also exceeds this fraction of the coordinate's distance from the
-/// origin. `MOVE_MIN` alone is not enough on slow links, which have more jitter.
+/// Minimum relative movement for the coordinate to be published again, as a fraction of its
+/// distance from the origin. This applies in addition to `MOVE_MIN`, because slow links have more
+/// jitter.
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
@@ -64,7 +68,8 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
     }
 }
 
-/// Writes the coordinate if it has moved, and returns whether it did.
+/// Writes this agent's network coordinate to the catalogue if the coordinate has moved. Returns
+/// `true` if it was written.
 ///
 /// The stored coordinate is read each time, because a deregistration or a restore may remove it.
 async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<bool, NodeError> {

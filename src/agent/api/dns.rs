@@ -45,7 +45,8 @@ pub(crate) fn serve(dns: Ports, parts: &Arc<Parts>, tasks: &Tasks) -> Option<Soc
     Some(first)
 }
 
-/// The catalogue, read from this server's state or through another server.
+/// Gives the DNS server access to the catalogue. Reads use this agent's own state or are forwarded
+/// to a server.
 struct AgentCatalog {
     parts: Arc<Parts>,
     node: AgentNode,

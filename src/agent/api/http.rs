@@ -1,5 +1,5 @@
-//! Binds the HTTP API's listeners before the agent writes to disk, and serves them until the agent
-//! stops.
+//! Opens and serves the HTTP API's listeners. They are bound early in startup, before the agent
+//! writes anything to disk.
 
 use std::fs;
 use std::io;
@@ -90,8 +90,8 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>,
     Ok(opened)
 }
 
-/// Opens a unix socket. A file that an earlier run left behind is replaced. A socket that another
-/// process serves, or a file that isn't a socket, is left alone.
+/// Listens on a unix socket at `path`, replacing a stale socket file from an earlier run. Fails if
+/// another process is listening there, or if the existing file is not a socket.
 async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener> {
     if let Ok(found) = fs::symlink_metadata(path) {
         if !found.file_type().is_socket() {

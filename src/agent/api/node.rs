@@ -1,4 +1,4 @@
-//! The agent, as the HTTP API sees it.
+//! Connects the HTTP API's handlers to the running agent.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -35,8 +35,10 @@ pub(crate) struct ServerPort {
 }
 
 impl ServerPort {
-    /// Decodes a request and returns the future that handles it. Each request type is boxed
-    /// separately to keep the futures small, because blocking queries stay in memory for minutes.
+    /// Decodes a request and returns the future that handles it.
+    ///
+    /// Each request type has its own boxed future, which is smaller than one future for all types.
+    /// Size matters because blocking queries stay in memory for minutes.
     fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
         let envelope: Envelope = protocol::decode(payload).map_err(malformed)?;
         let party = &caller.remote.party;
@@ -76,8 +78,8 @@ impl ServerPort {
         })
     }
 
-    /// If certificates are configured, accepts raft and bootstrap messages only from agents with a
-    /// server's certificate.
+    /// Checks that the caller may send raft and bootstrap messages. If TLS certificates are
+    /// configured, the caller must have a server certificate.
     fn admit_server(&self, caller: &Caller) -> Result<(), Refusal> {
         if caller.may_be_server {
             return Ok(());

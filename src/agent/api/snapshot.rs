@@ -1,4 +1,5 @@
-//! Downloads a snapshot from a server, as fast as the client of the API reads it.
+//! Streams a snapshot from a server to an HTTP client. Chunks are fetched only as fast as the
+//! client reads them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

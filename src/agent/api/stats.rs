@@ -78,7 +78,8 @@ fn runtime() -> Group {
     ])
 }
 
-/// The name that Go uses for the processor architecture, as scripts expect.
+/// Returns Go's name for the processor architecture, such as `amd64`. Scripts written for Consul
+/// expect these names.
 const fn architecture() -> &'static str {
     match std::env::consts::ARCH.as_bytes() {
         b"x86_64" => "amd64",
@@ -87,7 +88,8 @@ const fn architecture() -> &'static str {
     }
 }
 
-/// The number of async tasks, shown as goroutines.
+/// Returns the number of live tokio tasks. `quorate info` reports it in place of Consul's goroutine
+/// count.
 fn tasks() -> usize {
     tokio::runtime::Handle::try_current().map_or(0, |handle| handle.metrics().num_alive_tasks())
 }
@@ -124,7 +126,8 @@ fn gossip(counters: &Counters) -> Group {
         ("refused_duplicate", counters.turned_duplicate.to_string()),
         ("refused_key", counters.turned_key.to_string()),
         ("refused_malformed", counters.turned_malformed.to_string()),
-        // Serf's clocks and queues do not exist here, but scripts expect the keys.
+        // Consul reports these keys for its gossip library, Serf. Quorate has no such clocks or
+        // queues, so it reports constants for scripts that expect the keys.
         ("coordinate_resets", "0".to_owned()),
         ("event_time", "1".to_owned()),
         ("intent_queue", "0".to_owned()),
@@ -178,8 +181,8 @@ fn server(parts: &Parts, status: &Status) -> Group {
     ])
 }
 
-/// Voter health as seen by the leader, so that monitoring can alert on a lost voter before quorum
-/// is lost.
+/// Reports the health of the voters, as seen by the leader. Monitoring can use this to alert on a
+/// failed voter before quorum is lost.
 fn autopilot(report: &AutopilotReport) -> Group {
     let voters = || report.servers.iter().filter(|server| server.is_voter);
     let healthy = voters().filter(|server| server.is_healthy).count();

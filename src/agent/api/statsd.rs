@@ -35,8 +35,8 @@ pub(crate) async fn run(node: impl Node) {
     }
 }
 
-/// Sends lines, as many in a datagram as fit. The host name is resolved each time, because its
-/// address may change.
+/// Sends metric lines to `addr`, packing as many as fit into each datagram. Every call resolves the
+/// host name again, because its address may change.
 async fn send(addr: &str, lines: &[String]) -> std::io::Result<()> {
     if let Some(path) = addr.strip_prefix("unix://") {
         let socket = UnixDatagram::unbound()?;

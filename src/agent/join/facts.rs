@@ -1,5 +1,5 @@
-//! Facts that the join driver reads locally: live members, members that left, and whether there is
-//! a leader.
+//! Reads the local state that decides whether the agent must join again: which members are alive,
+//! which have left, and whether there is a leader.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,8 +13,8 @@ use crate::join::Event;
 use crate::types::{Member, MemberStatus};
 use crate::why::Told;
 
-/// If there is no leader for this long, the agent queries its join sources again. This is longer
-/// than any election.
+/// After this long without a leader, the agent looks for other agents again, for example through
+/// `retry_join`. No election takes this long.
 const LEADERLESS: Duration = Duration::from_secs(10);
 
 impl JoinDriver {
@@ -68,8 +68,9 @@ impl JoinDriver {
         self.check_leader();
     }
 
-    /// The number of other servers that should be alive: all other voters on a server, and one on a
-    /// client. Falling below this number triggers a new round of joins.
+    /// Returns how many other servers this agent expects to be alive. A server expects all other
+    /// voters, and a client expects one server. If the count falls below this number, the agent
+    /// starts joining again.
     fn servers_min(&self) -> usize {
         match &self.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
@@ -77,8 +78,8 @@ impl JoinDriver {
         }
     }
 
-    /// When the agent will search for other agents again if it still has no leader; `None` while a
-    /// leader is known.
+    /// Returns the deadline for finding a leader. After it, the agent searches for other agents
+    /// again. Returns `None` while a leader is known.
     pub(super) fn leader_due(&self) -> Option<Instant> {
         self.leaderless.map(|since| since + LEADERLESS)
     }
@@ -104,8 +105,8 @@ impl JoinDriver {
         }
     }
 
-    /// On a client, whether the server that it probed reports having no leader. A working cluster
-    /// may then exist at other addresses.
+    /// Returns whether the server that this client probed said that it has no leader. If so, the
+    /// client may find a working cluster at other addresses.
     fn server_reports_no_leader(&self) -> bool {
         let reported = self.server_status.borrow();
         let said = reported

@@ -1,5 +1,5 @@
-//! Watches join sources that are files, so that a change takes effect at once and not with the next
-//! attempt.
+//! Watches the files from which `retry_join` entries read their addresses. An edit thus takes
+//! effect without waiting for the next join attempt.
 //!
 //! The files are polled. File system notifications would miss a file that is on a network disk,
 //! behind a symbolic link that is replaced, or in a directory that does not exist yet.
@@ -35,8 +35,8 @@ struct PollResult {
 /// The join sources that are files.
 pub(super) struct Files {
     lookup: Lookup,
-    /// The hosts that each file-based join source listed at its last join attempt; `None` before
-    /// its first successful lookup.
+    /// The hosts that each file listed when the agent last tried to join them. The value is `None`
+    /// until a lookup of that file has succeeded.
     contents: BTreeMap<SourceId, Option<HostList>>,
     polls: FuturesUnordered<BoxFuture<'static, PollResult>>,
 }
@@ -63,9 +63,9 @@ impl Files {
         }
     }
 
-    /// Waits for a source whose content has changed since its last join attempt. That source is
-    /// returned on every poll until [`Self::note`] records the new content. Returns `None` if no
-    /// source is a file.
+    /// Waits until a file of join addresses has changed since the last join attempt, and returns
+    /// the id of its source. The same change is reported on every poll until [`Self::note`] records
+    /// the new content. Returns `None` if there are no files to watch.
     ///
     /// # Cancel safety
     /// No change is missed if the future is dropped.

@@ -17,8 +17,8 @@ pub(super) fn start(sources: &Sources) {
     info!(target: "agent", cluster = "LAN", sources = sources.len(), "Joining cluster...");
 }
 
-/// Logs a notice from the join engine. A join source's first failure is a warning, and its failed
-/// retries are debug messages.
+/// Logs a progress notice from the join state machine. The first failure of a `retry_join` entry is
+/// logged as a warning. Failed retries are logged at debug level.
 pub(super) fn notice(sources: &Sources, tracker: &StatusTracker, notice: Notice) {
     let name = |source| sources.name(source);
     // The error string is empty if the source listed only this agent; omit the field then.

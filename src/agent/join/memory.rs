@@ -1,10 +1,10 @@
 //! Decides when the members' addresses are written to disk for the next start. The module
 //! `remember` chooses the addresses.
 //!
-//! Changes of servers are written at once, since the next start needs a server. Other members can
-//! wait: when hundreds of agents start together, each of them learns of new members many times a
-//! second. If each agent wrote every change, the raft logs of servers on the same disk would be
-//! delayed.
+//! A change to the servers is written at once, because a restarted agent needs to find a server.
+//! Changes to clients are batched. When hundreds of agents start together, each learns of new
+//! members many times a second. Writing every change would slow down the raft log of any server on
+//! the same disk.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,8 +17,8 @@ use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
 use crate::types::{Member, NodeId};
 
-/// Minimum interval between writes when only clients have changed. This is longer than a large
-/// group of agents takes to start.
+/// Minimum interval between writes of the member addresses to disk, unless a server has changed. A
+/// large group of agents finishes starting within this time.
 const WRITE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tracks which member addresses are on disk and when the next write is due.
@@ -54,7 +54,8 @@ impl StoredAddresses {
         Some(self.next.all.clone())
     }
 
-    /// When a write that was postponed by `WRITE_INTERVAL` is due; `None` if there is none.
+    /// Returns the time at which to write the changed addresses to disk, or `None` if no write is
+    /// pending.
     pub(super) fn due_at(&self) -> Option<Instant> {
         Some(self.tried_at.filter(|_| self.is_stale)? + WRITE_INTERVAL)
     }

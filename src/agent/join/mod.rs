@@ -1,7 +1,8 @@
-//! Executes the actions of the join engine and feeds the results back as events.
+//! Finds other agents and joins them.
 //!
-//! [`join::Engine`](crate::join::Engine) makes all decisions. This module adds I/O, backoff jitter
-//! and logging.
+//! The state machine [`join::Engine`](crate::join::Engine) decides what to do and when. This module
+//! performs the I/O and reports each result back as an event. It also adds backoff jitter and
+//! logging.
 
 mod facts;
 mod files;
@@ -65,8 +66,8 @@ pub(crate) struct Inputs {
     pub(crate) end: mpsc::Sender<End>,
 }
 
-/// The result of one of the join driver's tasks, such as a lookup: the event for the join engine,
-/// plus details for the log and the status report.
+/// The result of a background task, such as an address lookup. `event` is fed to the join state
+/// machine. `detail` is used for the log and the status report.
 struct Done {
     event: Event,
     detail: Option<(SourceId, Detail)>,
@@ -116,7 +117,7 @@ pub(crate) struct JoinDriver {
     memory: StoredAddresses,
 }
 
-/// Timeouts and intervals of the join engine for this agent.
+/// Chooses the retry intervals and limits that this agent uses for joining.
 fn policy(config: &Config, is_server: bool, has_no_cluster: bool) -> Policy {
     let retry_max = config.retry_max.and_then(NonZeroU32::new);
     if is_server && !has_no_cluster {

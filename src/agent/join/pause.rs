@@ -1,9 +1,9 @@
-//! The backoff before a source's next join attempt. It is cut short when an unreachable address
-//! starts to accept connections.
+//! Waits between two join attempts. The wait ends early if a previously unreachable address starts
+//! to accept connections.
 //!
-//! The backoff grows to protect cloud APIs and busy servers, but an agent should not wait for half
-//! a minute after the servers are back. So during the backoff it keeps trying to connect to the
-//! unreachable addresses. Addresses that were reachable but refused the join are not probed.
+//! The backoff grows to protect cloud APIs and busy servers. But once the servers are back, an
+//! agent should not wait another half minute. So the agent keeps trying to connect to the
+//! unreachable addresses while it waits. It skips addresses that responded but refused the join.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,8 +16,9 @@ use super::work::random_delay;
 use crate::host::Host;
 use crate::join::{Event, Token, Window};
 
-/// Random interval between rounds of connection attempts. An agent should be ready within 2 s after
-/// a fault is repaired, and the jitter keeps waiting agents from all connecting at once.
+/// Interval at which unreachable addresses are probed during a join backoff. It is short because an
+/// agent should be ready within 2 s after an outage ends. It is random so that waiting agents do
+/// not all connect at once.
 const PROBE_INTERVAL: Window = Window {
     from: Duration::from_millis(500),
     to: Duration::from_millis(1_500),
@@ -74,7 +75,7 @@ pub(super) mod tests {
 
     const LONG: Duration = Duration::from_hours(1);
 
-    /// Any token: the test does not look at it.
+    /// Returns an arbitrary `Token` for tests that need one but ignore its value.
     pub(in crate::agent::join) fn token() -> Token {
         let engine = Engine::new(Policy::default(), [Kind::Retry]);
         let (_, actions) = engine.handle(Event::Started);

@@ -8,18 +8,20 @@ use std::net::SocketAddr;
 use crate::datadir::Home;
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// Maximum number of stored addresses, which is more than a cluster has servers.
+/// Maximum number of member addresses stored on disk. This leaves room for all servers of a
+/// cluster.
 const KEPT_MAX: usize = 64;
 
-/// The member addresses to store, in the order in which the next start tries to join them: live
-/// servers, failed servers, then other live members.
+/// Returns the member addresses to store on disk. Live servers come first, then failed servers,
+/// then live clients. After a restart, the agent tries the addresses in this order.
 pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<Home> {
     let others = members.iter().filter(|member| member.says.node_id != own);
     let mut ranked: Vec<(u8, SocketAddr, NodeId)> = others
         .filter_map(|member| Some((rank(member)?, member.says.gossip_addr, member.says.node_id)))
         .collect();
     ranked.sort_unstable();
-    // Several members may have used the same address. Keep the first, which has the best rank.
+    // Several members may have used the same address. The list is sorted by priority, so keep the
+    // first entry for each address.
     let mut seen = std::collections::BTreeSet::new();
     ranked.retain(|(_, addr, _)| seen.insert(*addr));
     ranked.truncate(KEPT_MAX);

@@ -1,5 +1,6 @@
-//! The join sources of an agent: the `retry_join` and `start_join` entries, and the member
-//! addresses stored by the last run. The join engine identifies each by its position.
+//! The places where an agent looks for addresses to join, called join sources. Each `retry_join` or
+//! `start_join` entry is one source. The member addresses saved by the previous run form another. A
+//! source's id is its index in the list.
 
 use std::net::SocketAddr;
 
@@ -42,8 +43,8 @@ impl Sources {
         Ok(Self { entries })
     }
 
-    /// Adds the member addresses stored by the agent's last run as a join source that is tried
-    /// first.
+    /// Adds the member addresses that the agent saved before its restart. They are tried before the
+    /// `retry_join` entries.
     pub(crate) fn with_remembered(mut self, homes: Vec<Home>) -> Self {
         if !homes.is_empty() {
             let peers = homes.into_iter().map(|(_, addr)| addr);
@@ -52,8 +53,9 @@ impl Sources {
         self
     }
 
-    /// What the bootstrap protocol knows before the first lookup: every configured join source is
-    /// incomplete, and so may still list a server.
+    /// Returns what is known about potential servers before any lookup has run. Every `retry_join`
+    /// entry is marked as unresolved. This tells the bootstrap protocol that more servers may still
+    /// turn up.
     pub(crate) fn initial_evidence(&self) -> Evidence {
         let configured = self
             .entries
@@ -108,8 +110,9 @@ impl Sources {
     /// Collects the addresses that the configured join sources have listed. The bootstrap protocol
     /// treats each of them as a potential server.
     ///
-    /// Addresses stored by the last run are left out. A server that already has a cluster does not
-    /// bootstrap again. A server that has none could wait for peers that no longer exist.
+    /// Addresses saved by the agent's previous run are left out. They are irrelevant if this server
+    /// already has a cluster, because it will not bootstrap again. Otherwise, they could make this
+    /// server wait for peers that no longer exist.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
         let mut evidence = Evidence {
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
@@ -133,8 +136,8 @@ impl Sources {
     }
 }
 
-/// Converts an address from the engine back to a socket address. This succeeds for all addresses
-/// that the driver passed in, since they have an IP address and a port.
+/// Converts an `Address` to a `SocketAddr`. Returns `None` unless it has both an IP address and a
+/// port. Addresses returned by the join state machine always have both.
 pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
     address.to_socket_addr(address.port()?)
 }

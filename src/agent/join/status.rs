@@ -13,8 +13,8 @@ use super::Sources;
 use crate::join::{Activity, Engine, Notice, SourceId};
 use crate::why::{Doing, Listing, Refused, Source};
 
-/// The last known status of a join source. It stores timestamps, from which durations are computed
-/// on each read.
+/// The last known status of a join source, such as a `retry_join` entry. Times are stored as
+/// `Instant`s and converted to durations whenever the status is read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SourceStatus {
     source: Source,

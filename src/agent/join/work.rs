@@ -1,4 +1,5 @@
-//! The lookups and joins that the join engine requests. Each produces an event for the engine.
+//! Performs address lookups and join attempts for the join state machine. Each result is returned
+//! to the state machine as an event.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,10 +21,11 @@ use crate::why::{Listing, Refused};
 /// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Maximum number of addresses per source in the status report, enough to recognise the hosts. The
-/// total is reported separately.
+/// Maximum number of addresses that the status report shows for each `retry_join` entry. An
+/// operator needs only a sample to recognise the hosts. The report also shows the total count.
 const ADDRESSES_SHOWN: usize = 50;
-/// Maximum number of partial lookup failures in the status report. They usually share one cause.
+/// Maximum number of errors that the status report shows for a lookup that partly failed, for
+/// example on some DNS names. Such errors usually have the same cause.
 const GAPS_SHOWN: usize = 8;
 
 /// Looks up the addresses of a join source. `agents` is the number of agents that share the quota
@@ -120,8 +122,8 @@ fn failure(unresolved: &Unresolved) -> Failure {
     Failure { reason, retry }
 }
 
-/// Joins the addresses. Addresses in `skipped` are already members, so they are skipped and count as
-/// reached.
+/// Joins the agents at `addresses`. The addresses in `skipped` belong to existing members, so they
+/// count as reached without being contacted.
 pub(super) async fn join(
     gossip: Gossip,
     source: SourceId,
@@ -185,8 +187,8 @@ fn silent(report: &JoinReport) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Why the join failed, or `None` if any address was reached. An explicit refusal takes precedence
-/// over "unreachable".
+/// Returns why the join failed, or `None` if it succeeded at any address. If some agents refused
+/// the join and others were unreachable, the refusal is reported.
 fn refusal(report: &JoinReport) -> Option<Reason> {
     if !report.contacted.is_empty() || !report.own.is_empty() {
         return None;

@@ -36,7 +36,8 @@ async fn poll(settings: Arc<Settings>, mut loaded: Versions) {
         let Ok(current) = spawn_blocking(move || versions(&paths)).await else {
             return;
         };
-        // Wait until two polls agree: a certificate and its key are not written at the same moment.
+        // Reload only once the files have stopped changing between two polls. Otherwise a new
+        // certificate could be loaded before its key has been written.
         if current == previous && current != loaded {
             // Ignore the result: a failed reload logs its own error, and is retried after the next
             // change.
@@ -47,7 +48,8 @@ async fn poll(settings: Arc<Settings>, mut loaded: Versions) {
     }
 }
 
-/// The version of each file in `paths`. A directory stands for the files directly inside it.
+/// Reads the inode, size and change time of each file in `paths`. For a directory, reads those of
+/// the files in it, without recursing.
 fn versions(paths: &[PathBuf]) -> Versions {
     let files = |path: &Path| match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),

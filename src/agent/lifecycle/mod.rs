@@ -46,9 +46,9 @@ impl Agent {
         Self::start_on(Arc::new(Real), Io::real(), config).await
     }
 
-    /// Like [`Agent::start`], but on another host than the real machine, for example a simulated
-    /// one. Providers and DNS names in join sources use `io`. The HTTP API and the vendors' SDKs
-    /// still use the real network.
+    /// Like [`Agent::start`], but runs on the given `host`, which may be a simulated machine.
+    /// Lookups for `retry_join` go through `io`. The HTTP API and the cloud vendors' SDKs still use
+    /// the real network.
     ///
     /// # Errors
     /// See [`AgentError`].

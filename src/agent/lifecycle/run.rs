@@ -35,8 +35,10 @@ pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
     }
 }
 
-/// Handles signals and reloads until the agent exits, and returns its exit code. Returns `None` if
-/// the agent must be restarted; `config` then holds the most recently loaded settings.
+/// Handles signals and reload requests while the agent runs, then returns the process exit code.
+///
+/// Returns `None` if the agent must be restarted. In that case, `config` holds the most recently
+/// loaded settings.
 async fn supervise(
     mut agent: Agent,
     config: &mut Config,
@@ -169,7 +171,8 @@ async fn finish(agent: Agent, end: End) -> Option<u8> {
     }
 }
 
-/// Stops the agent after a signal. Returns 0 after a leave, otherwise 1, as Consul does.
+/// Stops the agent after a signal and returns the exit code. As in Consul, the code is 0 if the
+/// agent left the cluster gracefully, and 1 otherwise.
 async fn stop(agent: Agent, name: &str, leaves: bool, signals: &mut Signals) -> u8 {
     info!(target: "agent", signal = name, "caught");
     if !leaves {

@@ -88,8 +88,10 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
     })
 }
 
-/// Refuses to start a cluster member whose raft log is gone. An empty log is accepted if the server
-/// stopped after joining its cluster but before raft's first write, since nothing was lost.
+/// Fails if this server is a cluster member but has lost its raft log.
+///
+/// An empty log is not always a loss. The server may have joined its cluster and then stopped
+/// before raft wrote anything. A marker on disk identifies that case, which is accepted.
 async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Result<(), AgentError> {
     if !raft.is_pristine().await? {
         return Ok(ledger_store.remove_empty_log_marker().await?);
@@ -101,8 +103,8 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
     Ok(())
 }
 
-/// Opens the on-disk record of this server's part in bootstrapping a cluster, and reconciles it
-/// with the cluster id, which is stored in a separate file.
+/// Opens the ledger, in which this server persists its progress in bootstrapping a cluster. The
+/// cluster id is also stored in a separate file, so this function makes the two consistent.
 async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     let mut ledger_store = LedgerStore::open(base.dir.clone()).await?;
     if ledger_store.is_wiping() {

@@ -1,4 +1,4 @@
-//! Starts the tasks of an agent, each with the modules that it uses.
+//! Spawns the agent's background tasks and passes each task the components that it needs.
 
 use std::sync::Arc;
 

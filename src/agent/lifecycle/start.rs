@@ -43,8 +43,8 @@ pub(crate) struct Base {
     pub(crate) membership: Arc<Membership>,
     pub(crate) identity: Identity,
     pub(crate) pool: Pool,
-    /// Tracks the current process of each node, so that raft can reject a second process that runs
-    /// on a copied data directory.
+    /// Tracks which process currently owns each node id. If a data directory is copied, two
+    /// processes share an id, and raft must reject one of them.
     pub(crate) generations: Generations,
     /// The cluster id on disk from an earlier run.
     pub(crate) former: Option<ClusterId>,

@@ -185,7 +185,8 @@ impl Manager {
     }
 }
 
-/// The address of a socket: a path, or `@` and a name in Linux' abstract namespace.
+/// Parses a unix socket address. `@name` denotes a socket in Linux's abstract namespace; anything
+/// else is a path.
 fn address(name: &str) -> io::Result<SocketAddr> {
     match name.strip_prefix('@') {
         None => SocketAddr::from_pathname(name),

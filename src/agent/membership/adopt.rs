@@ -13,12 +13,13 @@ use super::evidence::Evidence;
 use crate::agent::common::chain;
 use crate::gossip::Gossip;
 
-/// Retry interval after a failed write of the cluster id, and while servers of two different
-/// clusters are known.
+/// Interval at which a client retries adopting the servers' cluster id. It retries if writing the
+/// id to disk failed, or if the servers announce different ids.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Makes this client adopt the cluster id that all live servers announce. If its join sources have
-/// led to two different clusters, it waits until only one remains.
+/// Makes this client adopt the cluster id that all live servers announce. The `retry_join` entries
+/// may lead to servers of two different clusters. The client then waits until only one cluster
+/// remains.
 pub(crate) async fn run(
     gossip: Gossip,
     membership: Arc<Membership>,

@@ -1,5 +1,5 @@
-//! Turns the conflicts that gossip records, such as duplicate node names, into explanations of why
-//! an agent cannot join a cluster.
+//! Explains to the operator why an agent cannot join a cluster. The explanations are built from
+//! conflicts that gossip has recorded, such as duplicate node names.
 //!
 //! This module does not decide which agent is refused: gossip does.
 
@@ -17,31 +17,34 @@ use crate::tls::Tls;
 use crate::types::{ClusterId, Member, Reason};
 use crate::why::Said;
 
-/// How long a refused join is still reported after it last happened. This is three times the
-/// default interval between the attempts of a failing join source.
+/// How long the agent keeps reporting a refused join. This is three times the default interval
+/// between join attempts.
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
-/// After refusing an agent's join once, keep reporting the conflict for this long. The agent may
-/// have been stopped since, and a report must clear within 10 s after its cause is gone.
+/// How long this agent reports a conflict after it has refused a single join from another agent.
+/// The time is short because the operator may already have stopped the other agent. A report must
+/// clear within 10 s after the problem is fixed.
 const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
-/// Upper limit on how long a conflict is reported after the last of several refused joins. If the
-/// refused agent were still running, it would have retried by then (by default within 30 s).
+/// The longest that this agent keeps reporting a conflict after it last refused another agent's
+/// join. By default, a refused agent retries within 30 s. If no retry arrives in this time, that
+/// agent has presumably stopped.
 const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Agents connect to servers every few
 /// seconds, so a persistent error recurs within this time.
 const TLS_FRESH: Duration = Duration::from_secs(20);
 
-/// Timeout for the first round of joins. Until that round ends, an agent without a cluster does not
-/// let any cluster add it, because its own join sources may lead to a different one.
+/// How long a new agent waits for its first attempt at all `retry_join` entries. During that wait,
+/// a cluster that contacts the agent cannot add it as a member, because `retry_join` may point to a
+/// different cluster.
 ///
-/// The value covers SYN retransmissions after 1 s and 3 s. A slower source must not keep a new
-/// server from joining.
+/// The value allows for TCP's SYN retransmissions after 1 s and 3 s. An entry that takes longer
+/// must not keep a new server from joining.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
-/// If this agent is alone because others recently refused its node id or name, describes the latest
-/// refusal.
+/// Describes the latest join in which other agents refused this agent's node id or name. Returns
+/// `None` if there was no recent refusal, or if this agent is no longer alone.
 pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     let own = gossip.own().node_id;
     if !is_alone(&gossip.members(), own) {
@@ -70,8 +73,8 @@ const fn is_identity_conflict(conflict: &Conflict) -> bool {
     matches!(conflict.kind, NodeId | NodeName | Datacenter)
 }
 
-/// Whether the refused agent is probably still running. A running agent retries with backoff, so it
-/// is considered gone once its next attempt is overdue.
+/// Returns whether an agent whose join was refused is probably still running. A running agent keeps
+/// retrying the join. If its next attempt is overdue, it is assumed to have stopped.
 fn is_still_retrying(seen: &SeenConflict, now: Instant) -> bool {
     let gaps = u32::try_from(seen.count.saturating_sub(1)).unwrap_or(u32::MAX);
     let time = seen.last_seen.saturating_duration_since(seen.first_seen);
@@ -80,8 +83,8 @@ fn is_still_retrying(seen: &SeenConflict, now: Instant) -> bool {
     now.saturating_duration_since(seen.last_seen) < expiry.min(REFUSED_AGENT_TTL_MAX)
 }
 
-/// Describes a conflict between two agents, such as a duplicate name. The advice is worded to be
-/// correct whichever of the two was refused.
+/// Describes a conflict between two agents, such as a duplicate name, and tells the operator how to
+/// fix it. Either of the two may be the agent that was refused.
 fn describe(conflict: &Conflict) -> Said {
     let what = match conflict.kind {
         ConflictKind::NodeId => "node id",
@@ -101,8 +104,8 @@ fn describe(conflict: &Conflict) -> Said {
     }
 }
 
-/// If the member list has no member of `cluster`, returns a recent conflict that may be the cause,
-/// such as a duplicate node name.
+/// Explains why gossip knows no member of `cluster`. Returns a recent conflict that may be the
+/// cause, such as a duplicate node name. Returns `None` if gossip does know such a member.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     let members = gossip.members();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
@@ -127,15 +130,15 @@ pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
 }
 
-/// Waits until this agent has tried its own join sources, then allows a cluster that contacts the
-/// agent to add it as a member.
+/// Allows other agents to add this agent to their cluster. First waits until this agent has tried
+/// its own `retry_join` entries, which may point to a different cluster.
 pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     sources_tried(evidence).await;
     gossip.open();
 }
 
-/// The last recent TLS error: on incoming connections if `is_caller` is true, otherwise on outgoing
-/// ones.
+/// Describes the latest TLS error within `TLS_FRESH`, if any. `is_caller` selects incoming
+/// connections if `true`, and outgoing connections if `false`.
 pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
     let last = troubles.iter().find(|one| one.is_caller == is_caller)?;

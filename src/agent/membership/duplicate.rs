@@ -33,8 +33,8 @@ pub(crate) async fn run(
     let own = gossip.own().node_id;
     let mut first_round_ended = None;
     loop {
-        // Clone the list to release the borrow. Holding it blocks gossip, so calling gossip below
-        // could deadlock.
+        // Clone the list so that the watch channel's lock is released. Gossip cannot publish while
+        // the lock is held, so calling into gossip below could deadlock.
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let is_alone = is_alone(&members.borrow_and_update(), own);
         if evidence.borrow_and_update().is_first_round_over {
@@ -70,7 +70,8 @@ const fn advice(is_id_configured: bool) -> &'static str {
     }
 }
 
-/// Whether the other agent with this node id started earlier.
+/// Returns whether the conflict shows that this agent runs on a copied data directory. It does if
+/// an older process with the same node id refused this agent.
 fn is_copy(conflict: &Conflict) -> bool {
     conflict.kind == ConflictKind::NodeId
         && conflict.refused_by == Some(RefusedBy::Other)

@@ -1,13 +1,13 @@
-//! The potential servers that the join sources have discovered. Bootstrapping a cluster requires
-//! the consent of a majority of them.
+//! Tracks the addresses discovered through `retry_join`, each of which may be a server. A majority
+//! of these potential servers must agree before a cluster is bootstrapped.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use crate::types::{Address, Member};
 
-/// The potential servers known from the join sources: the addresses listed, and which of them were
-/// reached. It is used to decide whether a cluster may be bootstrapped.
+/// Records which addresses the `retry_join` entries resolved to, and which of those responded. Each
+/// address may be a server, so the bootstrap protocol checks this before it creates a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
     /// The addresses that the join sources currently list.
@@ -21,7 +21,8 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    /// The addresses that a join source listed, but at which no agent is known.
+    /// Returns the addresses that were discovered through `retry_join` but belong to no known
+    /// agent.
     pub(crate) fn unreached(&self, members: &[Member]) -> BTreeSet<Address> {
         let is_member = |addr: &SocketAddr| {
             members

@@ -1,4 +1,5 @@
-//! The gossip keys of the configuration, and the keyring file in the data directory.
+//! Loads the gossip encryption keys from the configuration and from the keyring file in the data
+//! directory.
 
 use crate::agent::common::{AgentError, chain};
 use crate::config::Config;

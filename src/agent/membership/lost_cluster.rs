@@ -1,9 +1,10 @@
-//! Warns on a client if its cluster seems to be gone and another one uses the addresses of its
-//! servers.
+//! Warns when a client's cluster seems to have been replaced: its servers are gone, and a different
+//! cluster responds at their addresses.
 //!
-//! A recovery gives a cluster a new id, and clients keep the old one. They do not change to the new
-//! cluster by themselves: an address does not prove that the new cluster is the successor of the
-//! old one. An operator can move a client to the new cluster by deleting its stored cluster id.
+//! This happens after a recovery, which gives the cluster a new id while clients keep the old id. A
+//! client does not switch automatically, because an unrelated cluster could have taken over the
+//! addresses. To move a client to the new cluster, an operator deletes the client's stored cluster
+//! id.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,8 +18,8 @@ use crate::datadir::DataDir;
 use crate::gossip::{Conflict, ConflictKind, Gossip};
 use crate::types::{ClusterId, Member};
 
-/// Warns if this client meets a different cluster while none of its own servers is alive. Logs one
-/// line per such cluster, and runs until gossip shuts down.
+/// Logs a warning if all of this client's servers are down and it encounters an agent of a
+/// different cluster. Warns once per foreign cluster. Runs until gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
     let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
     let mut warned_about = None;
@@ -44,7 +45,8 @@ pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDi
     }
 }
 
-/// The other cluster that this agent met, if no server of its own cluster is alive.
+/// Returns the id of the foreign cluster that this agent ran into in `conflict`. Returns `None` for
+/// other kinds of conflict, and while a server of this agent's own cluster is alive.
 fn other(own: ClusterId, members: &[Member], conflict: &Conflict) -> Option<ClusterId> {
     let has_live_server = alive_servers(members).next().is_some();
     let is_it = conflict.own && conflict.kind == ConflictKind::Cluster && !has_live_server;

@@ -1,4 +1,5 @@
-//! What the agent concludes from gossip: its cluster, conflicts with other agents, and warnings.
+//! Uses gossip to determine which cluster this agent belongs to, and to report problems such as
+//! conflicts with other agents.
 
 pub(crate) mod adopt;
 pub(crate) mod cluster_id;

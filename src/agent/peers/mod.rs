@@ -1,4 +1,5 @@
-//! The agent's [table of peers](crate::peers), and the one task that probes them.
+//! Probes the cluster's servers from a single task, and shares the results in a [table of
+//! peers](crate::peers).
 
 mod prober;
 
@@ -22,11 +23,12 @@ pub(crate) use prober::Prober;
 /// Maximum number of queued probe batches, and also of batches in flight. Further callers wait.
 const BATCHES_MAX: usize = 256;
 
-/// The readiness status that a server reported to this client, or the error if no server responded;
-/// `None` before the first probe.
+/// The outcome of a client's last attempt to ask the servers whether the cluster is ready. It is
+/// `None` before the first attempt, and `Some(Err(_))` if no server responded.
 pub(crate) type ServerReason = Option<Result<Told, String>>;
 
-/// Probes to send together, and a channel that signals when their results are in the peer table.
+/// A group of probes to send together. The channel notifies the requester once all results have
+/// been recorded.
 type Batch = (Vec<Probe>, oneshot::Sender<()>);
 
 /// The peer table, and the gossip member list that it was last updated from.
@@ -40,9 +42,10 @@ pub(crate) struct Peers {
     own: NodeId,
     started: Instant,
     batches: mpsc::Sender<Batch>,
-    /// The last server that [`Self::answers`] found unresponsive, and when. Thousands of blocked
-    /// reads may check the same server at once. The lock is held while probing, so that the first
-    /// caller probes and the others reuse its result.
+    /// The server that [`Self::answers`] last found unresponsive, and the time of that check.
+    ///
+    /// This avoids duplicate probes when thousands of blocking reads check the same server at once.
+    /// The first caller holds the lock while it probes, and the other callers reuse its result.
     last_silent: tokio::sync::Mutex<Option<(RaftId, Duration)>>,
     reason: watch::Sender<ServerReason>,
     removal: watch::Sender<Option<RemovalEntry>>,
@@ -91,8 +94,8 @@ impl Peers {
         }
     }
 
-    /// Whether a server has responded since `since`. If not, it is probed up to twice, so that a
-    /// busy server is not mistaken for an unresponsive one.
+    /// Returns whether server `to` has responded since the time `since`, probing it if necessary. A
+    /// failed probe is repeated once, because the server may just be busy.
     pub(crate) async fn answers(&self, to: RaftId, addr: SocketAddr, since: Duration) -> bool {
         let has_answered = || self.table(|table, _| table.has_answered(to, since));
         let mut last_silent = self.last_silent.lock().await;

@@ -1,4 +1,5 @@
-//! The task that sends all probes: the regular rounds, and those that other tasks ask for.
+//! The task that probes servers. It sends probes periodically, and also when another task requests
+//! them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,23 +21,26 @@ use crate::raft::{Raft, Status};
 use crate::rpc::{HelloError, Pool, RpcError};
 use crate::types::{ClusterId, RaftId};
 
-/// Timeout for one probe. It allows for a hundred round trips within a datacenter and a busy disk.
+/// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a
+/// server whose disk is busy.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Time between the probe rounds of a server. The timeouts in the table of peers assume this value.
+/// Interval at which a server probes the other servers. The timeouts in `crate::peers` assume this
+/// value.
 const SERVER_EVERY: Duration = Duration::from_secs(1);
 /// A client's probe interval while the cluster is ready: short enough to report a lost leader
 /// within seconds, and long enough that a hundred clients do not burden a server.
 const CLIENT_EVERY: Duration = Duration::from_secs(2);
 /// A client's probe interval while the cluster is not ready.
 const CLIENT_RETRY: Duration = Duration::from_millis(250);
-/// Total number of servers that a client probes if the first is unresponsive or has no leader. With
-/// two of five servers down, at least one of any three responds.
+/// Maximum number of servers that a client asks in one round. It asks more than one only if the
+/// first is unresponsive or has no leader. Three are enough to reach a live server when two of five
+/// are down.
 const CLIENT_TRIES: usize = 3;
-/// Interval at which a client probes all servers to choose its preferred one again. Up to 50%
-/// jitter is added, as in Consul.
+/// Interval at which a client probes all servers and picks the server to send its requests to. Up
+/// to 50% jitter is added, as in Consul.
 const RANK_EVERY: Duration = Duration::from_mins(2);
-/// When servers are added or removed, a client chooses its preferred server again after a random
-/// delay of at most this long. A new server thus gets its share of clients soon, but gradually.
+/// Maximum random delay before a client reconsiders which server to use, after a server was added
+/// or removed. A new server thus gets its share of clients soon, but not all at once.
 const RANK_WITHIN: Duration = Duration::from_secs(5);
 
 /// Sends probes to other servers and records the results in the peer table.
@@ -156,8 +160,9 @@ async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
     }
 }
 
-/// Probes the client's preferred server, and a few others if that server is unresponsive or has no
-/// leader. Publishes the best result, and returns whether the cluster is ready.
+/// Asks the client's preferred server whether the cluster is ready, and returns `true` if it is. If
+/// that server is unresponsive or has no leader, a few other servers are asked too. The best answer
+/// is published to `peers.reason`.
 async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {
     let turn = servers.get(..CLIENT_TRIES).unwrap_or(servers);
     let Some((first, others)) = turn.split_first() else {
@@ -221,8 +226,8 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
     })
 }
 
-/// The leader according to another server's raft configuration. `None` if that configuration does
-/// not include this server, or names this server as the leader.
+/// Finds the leader in `peers`, a raft configuration that another server reported. Returns `None`
+/// if this server (`own`) is missing from `peers`, or is itself listed as the leader.
 fn leader_of(own: RaftId, peers: &[RaftPeer]) -> Option<Leader> {
     let is_in = peers.iter().any(|peer| peer.raft_id == own);
     let leader = peers.iter().find(|peer| peer.is_leader)?;

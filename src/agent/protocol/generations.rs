@@ -30,10 +30,10 @@ pub(crate) enum Stale {
     /// The sender is not in gossip's member list, at least not yet.
     #[error("the sender is not in this server's member list yet")]
     Unknown,
-    /// Gossip knows a process with the sender's node id that started later than the sender.
+    /// The sender has been replaced: a newer process now uses its node id.
     #[error("node-id-conflict: a newer process is using this node id")]
     Superseded,
-    /// A process with the sender's node id that started earlier is still a live member.
+    /// An older process has the same node id as the sender and is still a live member.
     #[error("node-id-conflict: an older process with this node id is still alive")]
     InUse,
 }
@@ -82,8 +82,11 @@ impl Generations {
     }
 }
 
-/// Checks a sender's generation against the member list. A newer generation is accepted if the
-/// listed process is down, because gossip may not have learned of the restart yet.
+/// Checks that the sender is the same process as the `known` member. A generation is a number that
+/// grows with each restart, so the two generations must normally match.
+///
+/// A higher generation is also accepted if `known` has failed or left. The node has then restarted,
+/// and gossip may not have noticed yet.
 fn check_generation(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
     let known = known.ok_or(Stale::Unknown)?;
     let is_down = matches!(known.status, MemberStatus::Failed | MemberStatus::Left);

@@ -143,7 +143,8 @@ impl Request {
 /// A request with its routing information.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Envelope<R = Request> {
-    /// The request was sent to the presumed leader, which must not forward it again.
+    /// Set if the sender believes that the receiver is the leader. The receiver must then not
+    /// forward the request.
     pub(crate) is_last_hop: bool,
     /// The request itself.
     pub(crate) request: R,

@@ -23,8 +23,8 @@ pub(crate) struct RpcTransport {
     /// The cluster id to attach to outgoing raft messages, and whether that cluster has committed
     /// its first entry. Both come from this server's persisted bootstrap state.
     pub(crate) speech: watch::Receiver<Option<Speech>>,
-    /// Decides whose responses are accepted when two processes use the same raft id, for example
-    /// after a data directory was copied.
+    /// Used to reject responses from the wrong process. Two processes can have the same raft id,
+    /// for example after a data directory was copied.
     pub(crate) generations: Generations,
 }
 

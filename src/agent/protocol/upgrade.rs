@@ -1,9 +1,12 @@
 //! Version checks for rolling upgrades, when some servers may not understand new commands yet.
 //!
-//! Every server of the raft configuration reads every log entry, and a server that does not know a
-//! command cannot continue. So a new command is written only if all of them are new enough. Servers
-//! announce their version by gossip. For a failed server the last announced version counts, because
-//! it will come back and read the log. A server that gossip has never seen may have any version.
+//! Every server in the raft configuration applies every log entry, and cannot continue past a
+//! command that it does not know. So the leader writes a new kind of command only if all servers
+//! are new enough.
+//!
+//! Servers announce their version by gossip. A failed server is judged by the version that it last
+//! announced, because it will come back and read the log. A server that gossip has never seen is
+//! treated as too old.
 
 use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
@@ -39,7 +42,7 @@ pub(crate) fn check(members: &[Member], peers: &[PeerStatus]) -> Result<(), Node
 
 /// Whether this command was added after version 0.1.
 pub(crate) const fn is_new(command: &Command) -> bool {
-    // This list contains what 0.1 knows. Do not add new commands.
+    // These are the commands that version 0.1 understands. Do not add newer commands here.
     !matches!(
         command,
         Command::KvSet { .. }
@@ -52,9 +55,11 @@ pub(crate) const fn is_new(command: &Command) -> bool {
     )
 }
 
-/// Translates a query for version 0.1. Returns `None` if no live server runs 0.1, or the query has
-/// no translation. Data that 0.1 lacks, such as locks, is missing from results until all servers
-/// are upgraded.
+/// Rewrites a query into a form that servers running Quorate 0.1 understand. Returns `None` if no
+/// live server runs 0.1, or if the query has no older form.
+///
+/// The older forms return less data. For example, results show no locks until all servers are
+/// upgraded.
 pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
     if !has_older(members) {
         return None;
@@ -79,8 +84,8 @@ fn reads_all(says: &Announcement) -> bool {
     version(&says.build).is_some_and(|version| version >= READS_ALL_SINCE)
 }
 
-/// Converts the result of a query translated by [`for_older`] to the form that the original query
-/// expects.
+/// Converts an answer from the format of version 0.1 to the current format. Use this for queries
+/// that were rewritten by [`for_older`].
 pub(crate) fn from_older(answer: Answer) -> Answer {
     let free = |entry| LockedEntry {
         entry,
@@ -97,7 +102,8 @@ pub(crate) fn from_older(answer: Answer) -> Answer {
     }
 }
 
-/// The names of the servers that may be unable to read a command.
+/// Returns the names of the raft peers whose version is unknown or too old to read all current
+/// commands.
 fn outdated<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
     let is_current = |id| last_announcement(members, id).is_some_and(reads_all);
     let outdated = peers.iter().filter(|peer| !is_current(peer.id));

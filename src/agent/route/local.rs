@@ -68,14 +68,15 @@ impl Local {
         Arc::clone(&self.report)
     }
 
-    /// Autopilot's health report on all servers; `None` if this server is not the leader or has not
-    /// checked them yet.
+    /// Returns the latest health report for all servers. Returns `None` if this server is not the
+    /// leader, or has not run its first health check yet.
     pub(crate) fn health(&self) -> Option<AutopilotReport> {
         let report = self.report.borrow().clone();
         (!report.servers.is_empty()).then_some(report)
     }
 
-    /// Cancelled when the agent stops: waiting requests then go to another server.
+    /// Returns a token that is cancelled when the agent stops. Requests that are still waiting
+    /// should then be retried on another server.
     pub(crate) const fn stopping(&self) -> &CancellationToken {
         &self.stopping
     }
@@ -99,8 +100,8 @@ impl Local {
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
     pub(crate) async fn answer(&self, request: &Request) -> Response {
-        // Box the large futures. Otherwise they would inflate this future, which every read
-        // allocates and moves.
+        // Box the futures of the large match arms. Otherwise they would enlarge this function's
+        // future, and every read would pay for allocating and moving it.
         match request {
             Request::Write(command) => Box::pin(self.write(command.clone())).await,
             Request::Read(read) => self.read(read).await,
@@ -147,9 +148,12 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    /// Returns the rejection for a command that must not enter the log, or `None` if it may be
-    /// written. A command is rejected if a server is too old to read it. It is also rejected if it
-    /// acquires a key whose lock delay (the wait after the last holder's session ended) is running.
+    /// Checks whether `command` may be appended to the raft log. Returns `None` if so, and
+    /// otherwise the response that rejects it.
+    ///
+    /// A command is rejected if any server is too old to read it, or if it tries to lock a key
+    /// during the key's lock delay. The lock delay is a waiting period after the previous holder's
+    /// session ends.
     fn refusal(&self, command: &Command) -> Option<Response> {
         if !upgrade::is_new(command) {
             return None;
@@ -298,8 +302,8 @@ impl Local {
         }
     }
 
-    /// This server's copy of the state, and how long ago it last heard from the leader; `None` if
-    /// it has no state yet.
+    /// Returns this server's copy of the replicated state, and the time since the server last heard
+    /// from the leader. Returns `None` if the server has no state yet.
     pub(crate) fn state(&self) -> Option<(State, Duration)> {
         let age = self.raft.state_age()?;
         Some((self.raft.state(), age))

@@ -34,14 +34,17 @@ use local::Local;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Maximum backoff between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// If a read gets no response within this time, the client probes whether the server hangs. The
-/// interval doubles after each probe. One second is longer than most reads take, and leaves more
-/// than half of `rpc_hold_timeout` to retry on another server.
+/// How long a client waits for the response to a read before it probes the server to see if it
+/// hangs. The wait doubles after each probe.
+///
+/// Most reads finish within one second. This value also leaves more than half of `rpc_hold_timeout`
+/// for a retry on another server.
 const CHECK_FIRST: Duration = Duration::from_secs(1);
 /// Maximum interval between probes during a blocking read, which may last minutes.
 const CHECK_MAX: Duration = Duration::from_secs(30);
 
-/// Finds a server for requests of this agent, and for requests that other agents send here.
+/// Sends each request to a server that can handle it. Requests come from this agent itself or from
+/// other agents.
 #[derive(Debug)]
 pub(crate) struct Router {
     gossip: Gossip,
@@ -87,8 +90,8 @@ impl Router {
     /// attempt, once `rpc_hold_timeout` has expired.
     pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
-        // This is not an `async fn`, whose future would hold a second copy of the request for as
-        // long as a query blocks.
+        // Avoid `async fn` here to save memory. Its future would hold a second copy of the request
+        // for the whole duration of a blocking query.
         let Call { request, answer } = call;
         self.forward(request).map(move |response| {
             answer(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
@@ -183,7 +186,8 @@ impl Router {
         let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
             return Attempt::Fatal(NodeError::NoServers);
         };
-        // Reads are safe to retry, so abandon this attempt if the server is gone or hangs.
+        // Stop waiting for a read if the server is no longer alive in gossip or stops answering
+        // probes. Reads are safe to retry.
         let is_read = !request.is_change();
         let tried = tokio::select! {
             tried = self.send(server.addr, request, false, deadline) => tried,
@@ -228,13 +232,14 @@ impl Router {
             .collect()
     }
 
-    /// Whether this agent may write its own node to the catalogue. A server that left, or has not
-    /// been added to raft yet, may not.
+    /// Returns whether this agent may register its own node in the catalogue. A client always may.
+    /// A server may only while it is in the raft configuration.
     pub(crate) fn may_register(&self) -> bool {
         self.local.as_ref().is_none_or(Local::is_peer)
     }
 
-    /// Returns once there is a server to ask. On a server it returns at once.
+    /// Waits until this client knows at least one live server. If this agent is itself a server,
+    /// returns immediately.
     pub(crate) async fn servers_known(&self) {
         let mut members = self.gossip.watch();
         while self.local.is_none() && self.servers().is_empty() {
@@ -259,9 +264,9 @@ impl Router {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
         };
-        // Wait slightly past the deadline. The receiver retries until then too, and its error says
-        // more than a local timeout would. Allow extra time if the receiver may forward the
-        // request, because the error then travels back over two hops.
+        // Wait slightly past the deadline. The remote server also retries until the deadline, and
+        // its error is more informative than a local timeout. If that server may forward the
+        // request, wait longer still, because the error has two hops to travel back.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
         let timeout = deadline.saturating_duration_since(Instant::now()) + slack;
         let answer = match self.pool.call(to, payload, timeout).await {

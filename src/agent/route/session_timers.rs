@@ -1,8 +1,8 @@
 //! Expires sessions that are not renewed.
 //!
-//! A session expires after twice its TTL without renewal, as Consul's clients expect. The leader
-//! keeps the deadlines in memory. A new leader restarts every timer, so that no session expires
-//! early.
+//! A session expires if it is not renewed for twice its TTL, as Consul's clients expect. The
+//! deadlines exist only in the leader's memory. A new leader therefore restarts every timer, so
+//! that no session expires early.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -21,14 +21,16 @@ use crate::types::{Session, SessionId};
 /// A session expires after this multiple of its TTL without renewal.
 const TTL_MULTIPLIER: u32 = 2;
 
-/// Delay after a failed write, and minimum interval between scans of all sessions.
+/// Delay before retrying a failed write that ends an expired session. Also used as the minimum
+/// interval between scans for sessions that have no timer yet.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The expiry deadline of each session that has a TTL.
 #[derive(Debug, Default)]
 pub(crate) struct SessionTimers {
     deadlines: Mutex<Deadlines>,
-    /// Notified when a deadline is set, since it may now be the earliest.
+    /// Wakes the expiry task when a deadline is set. The new deadline may be earlier than the one
+    /// that the task is sleeping for.
     changed: Notify,
 }
 
@@ -62,7 +64,8 @@ impl SessionTimers {
         }
     }
 
-    /// Returns an expired session, or else `Err` with the earliest deadline, if any.
+    /// Returns the id of an expired session. If no session has expired, returns `Err` with the next
+    /// deadline, or `Err(None)` if no timer is running.
     fn next(&self) -> Result<SessionId, Option<Instant>> {
         match lock(&self.deadlines).in_order.first() {
             Some((end, id)) if *end <= Instant::now() => Ok(*id),
@@ -91,8 +94,11 @@ pub(crate) async fn run(
     }
 }
 
-/// Starts the expiry timers of sessions that this leader did not create: those of earlier leaders,
-/// whose log entries may be applied only after the election, and those of a restored snapshot.
+/// Starts an expiry timer for each session that has none. Such sessions come from a previous leader
+/// or from a restored snapshot.
+///
+/// One scan is not enough, because a previous leader's log entries may still be applied after the
+/// election.
 #[expect(clippy::infinite_loop, reason = "it is dropped when leadership ends")]
 async fn adopt(raft: &Raft, timers: &SessionTimers) {
     let watch = raft.watch(&Query::Sessions(SessionsOf::All));

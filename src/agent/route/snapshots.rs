@@ -1,7 +1,8 @@
 //! Snapshots that a server holds while an agent downloads them.
 //!
-//! An archive may be larger than an RPC frame, so the agent fetches it in chunks from the server
-//! that took it. The archive is dropped after its last chunk, or when nobody fetches it any more.
+//! A snapshot archive may not fit in one RPC frame, so the agent fetches it in chunks from the
+//! server that created it. The server drops the archive after the last chunk, or if the agent stops
+//! fetching.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,8 +15,8 @@ use tokio::time::timeout;
 use crate::agent::common::lock;
 use crate::http::NodeError;
 
-/// Chunk size in bytes. It equals a connection's send buffer limit, so that other responses are not
-/// delayed for long.
+/// Size of one snapshot chunk in bytes. It matches the send buffer limit of an RPC connection, so
+/// that a chunk does not hold up other responses for long.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// Maximum number of archives held at once: enough for a backup job on each of seven servers, plus
@@ -82,8 +83,9 @@ impl Snapshots {
     }
 }
 
-/// Sends the archive in chunks, followed by empty chunks, until the receiver is dropped or idle for
-/// too long.
+/// Sends a snapshot archive to `sender` chunk by chunk. Once the archive is exhausted, it sends
+/// empty chunks to mark the end. Returns when the receiver is dropped or has not read for
+/// `IDLE_MAX`.
 async fn hand_out(
     mut archive: Result<Bytes, NodeError>,
     sender: mpsc::Sender<Result<Bytes, NodeError>>,

@@ -18,13 +18,15 @@ use crate::raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use crate::state::{Command, Removal};
 use crate::types::RaftId;
 
-/// How long the leader waits for the voters to respond before a removal. This covers a few
-/// heartbeats at the slowest raft timing.
+/// Before removing a server, the leader checks that enough other voters respond. This is the
+/// timeout for that check. It covers a few heartbeats even with the slowest raft timing.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// Removes a server from the raft configuration, and records the removal so that autopilot does not
-/// add the server again until its data directory is wiped. The record is written first: if this
-/// leader fails before it changes the configuration, the next leader completes the removal.
+/// Removes a server from the raft configuration.
+///
+/// The removal is first recorded in the replicated state. The record keeps autopilot from adding
+/// the server again until the server's data directory is wiped. It also lets the next leader finish
+/// the removal if this leader fails halfway.
 pub(crate) async fn remove(
     raft: &Raft,
     name: &PeerName,
@@ -118,8 +120,10 @@ fn not_found(name: &PeerName) -> NodeError {
     ))
 }
 
-/// The server with this address, node id or raft id. After a disk was wiped, two raft nodes may
-/// have the same node id for a while; then only the raft id is unique.
+/// Finds a raft peer by address, node id or raft id. Fails if several peers match.
+///
+/// A server whose disk was wiped gets a new raft id but may keep its node id. Two peers then share
+/// that node id for a while.
 fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus>, NodeError> {
     let is_match = |entry: &&PeerStatus| match name {
         PeerName::Id(id) => {
@@ -141,8 +145,8 @@ fn find<'a>(status: &'a Status, name: &PeerName) -> Result<Option<&'a PeerStatus
     }
 }
 
-/// Checks that the remaining servers have a quorum. Only responses received after this call count,
-/// because a server that responded earlier may have died since.
+/// Checks that the cluster would keep its quorum without the server `removed`. Waits for fresh
+/// responses from the voters, because a voter that responded earlier may have died since.
 async fn confirm_quorum_without(raft: &Raft, removed: RaftId) -> Result<(), NodeError> {
     let asked = Instant::now();
     let mut status = raft.watch_status();
@@ -151,8 +155,8 @@ async fn confirm_quorum_without(raft: &Raft, removed: RaftId) -> Result<(), Node
     check(&raft.status(), removed, asked.elapsed())
 }
 
-/// Checks that a quorum remains without the server `removed`. Only voters that responded no longer
-/// than `within` ago count. A learner can always be removed.
+/// Checks that the cluster would keep its quorum without the server `removed`. A voter counts as
+/// alive if its last response is no older than `within`. A learner can always be removed.
 fn check(status: &Status, removed: RaftId, within: Duration) -> Result<(), NodeError> {
     let voters: BTreeSet<RaftId> = status.voters().map(|voter| voter.id).collect();
     let answers = |voter: &&PeerStatus| {

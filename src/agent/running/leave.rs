@@ -1,8 +1,8 @@
 //! Graceful leave: how an agent permanently leaves its cluster, and when a server must refuse to
 //! leave.
 //!
-//! Each step is reported while it happens, in `/v1/agent/why`, and at the end to the caller of
-//! `leave`.
+//! While the agent is leaving, `/v1/agent/why` shows its progress. When it is done, the caller of
+//! `leave` receives the list of all steps.
 
 use std::time::Duration;
 
@@ -128,8 +128,9 @@ impl Parts {
         }
     }
 
-    /// Picks the next leader: among the voters that respond and are not leaving, the one with the
-    /// longest log. `None` if there is no such voter, in which case any voter will do.
+    /// Picks the voter that should take over leadership. Only voters that respond and are not
+    /// leaving qualify, and the longest log wins. Returns `None` if no voter qualifies; leadership
+    /// may then go to any voter.
     fn successor(&self, status: &Status) -> Option<RaftId> {
         let servers = servers(&self.gossip.members());
         let stays = |peer: &&Peer| {
@@ -152,9 +153,10 @@ impl Parts {
         }
     }
 
-    /// Waits briefly for the leader to remove this server from raft, so that it no longer counts
-    /// towards the quorum. Returns true if it was removed or is the last voter. This polls the
-    /// leader, because raft does not notify a removed server.
+    /// Waits briefly for the leader to remove this server from raft, so that this server no longer
+    /// counts towards the quorum. Returns `true` if this server was removed or is the last voter.
+    ///
+    /// Raft does not notify a removed server, so this function polls the leader.
     async fn wait_until_removed(&self, mut failed: NotHandedOver) -> bool {
         let Some(raft) = &self.raft else { return true };
         let own = raft.status().id;
@@ -166,7 +168,8 @@ impl Parts {
             .note_step("waiting to be removed as voter".to_owned());
         let gone = async {
             while !is_alone() && self.is_in_configuration(own).await {
-                // Another server that leaves may have handed leadership to this one.
+                // This server may have become the leader meanwhile, if the previous leader is
+                // leaving too.
                 self.hand_over(raft, &mut failed).await;
                 tokio::time::sleep(POLL_INTERVAL).await;
             }

@@ -65,9 +65,11 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    /// The bootstrap state that `quorate info` shows, as a code such as `formed`. It is derived
-    /// from the agent's readiness status, so that the two cannot disagree. A client reports
-    /// `client`, unless a conflict (such as finding two clusters) keeps it from joining.
+    /// Returns the bootstrap state for `quorate info`, as a code such as `formed`. The code is
+    /// derived from the agent's readiness status, so the two always agree.
+    ///
+    /// On a client the code is `client`, unless a conflict keeps the client from joining, for
+    /// example because it found two clusters.
     pub(crate) fn bootstrap_state(&self) -> String {
         let conflict =
             conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
@@ -122,8 +124,8 @@ impl Parts {
     }
 }
 
-/// Logs a completed leadership transfer. `is_settled` says whether this server learned the outcome
-/// of its last writes (see [`Raft::step_down`]); if not, a warning is logged too.
+/// Logs a completed leadership transfer. Also logs a warning if `is_settled` is `false`, which
+/// means that this server did not learn the outcome of its last writes (see [`Raft::step_down`]).
 pub(crate) fn handed_over(is_settled: bool) {
     info!(target: "agent.server", "leadership handed over");
     if !is_settled {

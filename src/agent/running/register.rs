@@ -1,7 +1,7 @@
 //! Writes this agent's node, services and checks to the catalogue.
 //!
-//! The module `services` decides what is written and when. This module sends it to the servers, and
-//! tells `services` when servers, the leader or the settings have changed.
+//! The `services` module decides what to write and when. This module sends those writes to the
+//! servers. It also notifies `services` when the servers, the leader or the settings change.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -127,9 +127,9 @@ impl Catalogue for AgentCatalogue {
         newer_than: Option<u64>,
     ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
         async move {
-            // Abort the query as soon as gossip shows a server of version 0.1. Such a leader would
-            // keep rejecting it until `rpc_hold_timeout` expires. Checking once beforehand is not
-            // enough, because a newly started agent may not know all servers yet.
+            // A leader running version 0.1 would keep rejecting this query until `rpc_hold_timeout`
+            // expires. So give up as soon as gossip shows any 0.1 server. Checking once up front is
+            // not enough, because a newly started agent may not know all servers yet.
             let mut members = self.gossip.watch();
             let older = members
                 .wait_for(|members| upgrade::has_older(members))

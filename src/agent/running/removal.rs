@@ -1,7 +1,8 @@
 //! Stops a server that an operator has removed from its cluster.
 //!
-//! Raft does not notify a removed server; it just stops replicating to it. Having lost its leader,
-//! the server probes the other servers, which find the removal in the replicated state.
+//! Raft does not notify a removed server; the leader just stops replicating to it. The removed
+//! server notices that it has no leader and asks the other servers. They look up the removal in the
+//! replicated state and report it back.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! Tells raft the current addresses of its peers. Every server does so, even without a leader, so
-//! that a cluster whose addresses all changed at once finds its quorum again.
+//! Keeps raft informed of its peers' current addresses, as learned from gossip. This runs on every
+//! server and needs no leader. A cluster can therefore regain quorum even if all its addresses
+//! change at once.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Enforces `server_rejoin_age_max`: a server that was offline for too long may not rejoin with its
 //! old data.
 //!
-//! That data may be the only copy, for example if all servers were offline. The error therefore
-//! advises removing it only if the other servers are healthy. A cluster's only voter is exempt from
-//! the limit.
+//! The old data may be the only copy, for example if all servers were offline. The error message
+//! therefore advises deleting the data only if the other servers are healthy. The limit does not
+//! apply if the server is its cluster's only voter.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -25,12 +25,15 @@ const RECORD: &str = "last-seen";
 
 /// How often a running server updates its `last-seen` timestamp on disk (as in Consul).
 const NOTE_EVERY: Duration = Duration::from_hours(1);
-/// How often the server checks for a jump of the system clock, to rewrite `last-seen` after one.
-/// For example, a machine without a clock battery boots with an old date and then syncs its time. A
-/// timestamp from before the sync would make the server seem long offline at its next start.
+/// Interval between checks for a jump of the system clock. After a jump, the server rewrites its
+/// `last-seen` timestamp on disk.
+///
+/// For example, a machine without a clock battery boots with an old date and then syncs its time.
+/// With the old timestamp, the next start would conclude that the server had been offline for a
+/// long time.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The wall clock counts as changed if it diverges from the monotonic clock by more than this.
-/// Normal drift in an hour is smaller, and a smaller jump does not matter for
+/// Minimum difference between elapsed wall-clock time and elapsed monotonic time that counts as a
+/// clock jump. Normal drift stays below this over an hour. Smaller jumps do not matter for
 /// `server_rejoin_age_max`.
 const CLOCK_JUMP_MIN: Duration = Duration::from_mins(1);
 
@@ -62,7 +65,8 @@ fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
     stored.is_some_and(|stored| stored.is_ok_and(|stored| stored.voters() == BTreeSet::from([own])))
 }
 
-/// Updates the stored timestamp now, every hour, and whenever the system clock was changed.
+/// Keeps the `last-seen` timestamp on disk up to date. Writes it immediately, then every hour and
+/// after each jump of the system clock.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(dir: DataDir, host: Arc<dyn Host>) {
     loop {
@@ -85,7 +89,8 @@ pub(crate) async fn note(dir: &DataDir, now_ms: u64) {
     }
 }
 
-/// Whether the wall clock was changed between two readings that are `passed` apart.
+/// Returns whether the wall clock jumped between the readings `then_ms` and `now_ms`. `passed` is
+/// the time that really elapsed between them.
 fn clock_jumped(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
     let (then, now) = (
         Duration::from_millis(then_ms),

@@ -1,5 +1,5 @@
-//! The record of a server that an operator has removed from its cluster. It keeps the server from
-//! starting again with the same data.
+//! Remembers on disk that an operator removed this server from its cluster. The server then refuses
+//! to start again with the same data directory.
 
 use std::path::PathBuf;
 

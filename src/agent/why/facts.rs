@@ -21,8 +21,8 @@ use crate::tls::Tls;
 use crate::types::{Member, MemberStatus, NodeId};
 use crate::why::{Facts, Said, Voter};
 
-/// How long a gossip key mismatch is reported after it last happened. A joining agent retries
-/// within the maximum retry interval, 30 s by default.
+/// How long this agent keeps reporting that another agent used the wrong gossip key. A joining
+/// agent retries within 30 s by default, so the report stays up while the problem persists.
 const KEY_MISMATCH_TTL: Duration = Duration::from_secs(40);
 
 /// The components whose state determines the agent's readiness.
@@ -41,12 +41,13 @@ pub(crate) struct Inputs {
     pub(crate) host: Arc<dyn Host>,
 }
 
-/// Collects the readiness facts, and keeps the state needed to detect changes between two calls.
+/// Collects the facts that determine whether the agent is ready. It remembers some earlier values,
+/// such as error counts, to detect when they change.
 #[derive(Debug)]
 pub(super) struct Gatherer {
     own: NodeId,
-    /// The log index that this server must apply to count as caught up: the commit index at the
-    /// moment when it learned of the current leader.
+    /// This server counts as caught up once it has applied this log index. The value is the commit
+    /// index from when the server first saw the current leader.
     catch_up_index: Option<u64>,
     key_mismatches: u64,
     key_mismatch_at: Option<Instant>,
@@ -126,8 +127,8 @@ impl Gatherer {
             .is_some_and(|applied| applied >= catch_up_index)
     }
 
-    /// Whether an agent was recently refused because of its gossip key. `total` is the total
-    /// number of refusals.
+    /// Returns whether this agent recently refused another agent for using the wrong gossip key.
+    /// `total` is gossip's running count of such refusals.
     fn is_called_with_another_key(&mut self, total: u64) -> bool {
         if total > self.key_mismatches {
             self.key_mismatches = total;
@@ -143,8 +144,8 @@ impl Gatherer {
     }
 }
 
-/// Explains why this server has no leader in one specific case: other servers have a leader, but it
-/// cannot connect to this server. Returns `None` otherwise.
+/// Detects that the cluster has a leader which cannot connect to this server. Returns a status
+/// message for the operator in that case, and `None` otherwise.
 fn cut_off(inputs: &Inputs) -> Option<Said> {
     let leaders = inputs.peers.table(|table, now| table.unheard_leaders(now));
     if leaders.is_empty() {
@@ -156,14 +157,15 @@ fn cut_off(inputs: &Inputs) -> Option<Said> {
     ))
 }
 
-/// How many more servers `bootstrap_expect` requires, beyond this server and the `others`.
+/// Returns how many servers are still missing to reach `bootstrap_expect`. `others` is the number
+/// of servers present, not counting this server.
 fn lacking(inputs: &Inputs, others: usize) -> usize {
     let expect = inputs.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);
     expect.saturating_sub(others.saturating_add(1))
 }
 
-/// Servers that are not alive: their names, and their last known state.
+/// Returns the name and last known state of each server that is not alive in gossip.
 fn gone(members: &[Member]) -> Vec<(String, String)> {
     let gone = members.iter().filter(|m| m.status != MemberStatus::Alive);
     let described = gone.filter_map(|member| {
@@ -178,7 +180,7 @@ fn gone(members: &[Member]) -> Vec<(String, String)> {
     gone
 }
 
-/// The voters by name, and whether gossip sees them alive.
+/// Returns each voter's name and whether gossip considers it alive.
 fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
     let is_alive = |id| alive_servers(members).any(|(_, server)| server.raft_id == id);
     let mut voters: Vec<Voter> = status

@@ -1,8 +1,9 @@
-//! Continuously determines whether the agent is ready, and if not, why, using the rules in
-//! [`why`](crate::why). Logs each change of this reason and publishes it to the rest of the agent.
+//! Runs the loop that determines whether the agent is ready, and if not, why. The rules are in
+//! [`why`](crate::why). The loop logs each change of status and publishes it to the rest of the
+//! agent.
 //!
-//! This module also tracks how long the reason has applied, and whether its own loop is still
-//! running, which serves as the agent's liveness check.
+//! This module also tracks how long the agent has had its current status. The loop doubles as the
+//! liveness check: the agent counts as live as long as the loop keeps running.
 
 mod facts;
 mod peers;
@@ -27,18 +28,20 @@ use facts::Gatherer;
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
 
-/// Polling interval while the agent is not ready, for inputs that send no change notification.
-/// Health checks and the service manager must learn of a change well within a second.
+/// Interval at which readiness is re-evaluated while the agent is not ready. Polling is needed
+/// because some inputs do not signal their changes. Health checks and systemd must see a change
+/// well within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Polling interval while the agent is ready. Only an unresponsive leader port needs polling then;
-/// every other change sends a notification.
+/// Interval at which readiness is re-evaluated while the agent is ready. Polling is then needed
+/// only to notice that the leader's RPC port has stopped responding. All other changes wake the
+/// loop directly.
 const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
-/// The liveness check fails if the readiness loop has not run for this long. A busy machine delays
-/// an iteration by one or two seconds, a hang by far more.
+/// The agent's liveness check fails if readiness has not been re-evaluated for this long. The limit
+/// tolerates a busy machine, which can delay the evaluation by a second or two.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Minimum interval between logged readiness statuses that have the same reason code but different
-/// details. A new code is logged immediately.
+/// Rate limit for logging the readiness status when only its message has changed. A change of the
+/// reason code, such as from `ready` to `no-leader`, is logged immediately.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The published readiness status, and when its reason code last changed.
@@ -232,8 +235,9 @@ impl Publisher {
         });
     }
 
-    /// Whether to log this status now; if so, it is recorded as logged. A new reason code is logged
-    /// immediately, while new details for the same code are rate limited.
+    /// Returns whether to log the readiness status `said` now. If it returns `true`, it assumes
+    /// that the caller logs it. A new reason code is always logged. A new message with the same
+    /// code is rate limited.
     fn should_log(&self, said: &Said) -> bool {
         let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {

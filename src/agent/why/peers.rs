@@ -9,7 +9,8 @@ use crate::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
 use crate::types::{MemberStatus, Reason};
 use crate::why::{Said, ServerWord};
 
-/// The message when other servers have a leader that cannot connect to this server's port.
+/// Builds the status message for a server that the leader cannot connect to. `leaders` holds the
+/// leaders that other servers have reported.
 pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Said {
     let described: Vec<String> = leaders
         .iter()
@@ -44,7 +45,8 @@ pub(super) fn leader_unreached(leader: &Leader) -> Said {
     }
 }
 
-/// Probes every server for its readiness status. `own` is this agent's status, if it is a server.
+/// Asks every server for its readiness status. If this agent is a server, pass its own status as
+/// `own`.
 pub(crate) async fn of_servers(
     peers: &Peers,
     gossip: &Gossip,

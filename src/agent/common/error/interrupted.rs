@@ -1,4 +1,5 @@
-//! What an interrupted recovery leaves on disk, and what to do then.
+//! Describes the state in which an interrupted cluster recovery left the disk, and tells the
+//! operator how to continue.
 
 use std::fmt;
 use std::path::PathBuf;

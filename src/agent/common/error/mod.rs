@@ -42,8 +42,9 @@ pub enum AgentError {
     /// A certificate, a key or a TLS setting cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The raft log of a cluster member is gone. With its old raft id the server could vote twice
-    /// in one term, and acknowledged writes could be lost.
+    /// This server is a cluster member, but its raft log is gone. It has forgotten its votes and
+    /// entries. If it started with its old raft id, it could vote twice in one term, and
+    /// acknowledged writes could be lost.
     #[error(
         "the data directory {} belongs to a member of a cluster, but its raft log is gone; remove \
          the whole directory, and the server comes back as a new one",
@@ -115,7 +116,7 @@ pub enum AgentError {
     Socket {
         /// The socket's path.
         path: PathBuf,
-        /// The operating system's error, or what exists at that path.
+        /// The operating system's error, or an error that says why the path is already taken.
         source: std::io::Error,
     },
     /// The DNS ports cannot be opened.
@@ -141,7 +142,7 @@ pub enum AgentError {
         /// What is wrong with it.
         reason: String,
     },
-    /// A file operation failed that no more specific variant covers.
+    /// A file operation failed. Used when no more specific variant applies.
     #[error("{what}: {source}")]
     File {
         /// The failed operation and the file it concerned.

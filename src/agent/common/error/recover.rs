@@ -8,7 +8,7 @@ use crate::datadir::DataDirError;
 use crate::raft::offline::OfflineError;
 use crate::types::RaftId;
 
-/// A recovery that is refused, or a step that failed.
+/// The error returned when a cluster recovery is refused or fails.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoverError {
@@ -61,7 +61,7 @@ pub enum RecoverError {
     /// A recovery failed partway through.
     #[error(transparent)]
     BrokenOff(#[from] BrokenOff),
-    /// A file or directory operation failed that no more specific variant covers.
+    /// A file or directory operation failed. Used when no more specific variant applies.
     #[error("{operation} {}", path.display())]
     File {
         /// The failed operation, such as "copy" or "rename".

@@ -23,8 +23,9 @@ use rate_limit::RateLimiter;
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
-/// Timeout for resolving one name, so that time remains to join the addresses already known. It
-/// covers two attempts at an unresponsive name server, plus a margin.
+/// Timeout for resolving one DNS name. It keeps a slow name from using up the time needed to join
+/// the other addresses. The value allows two attempts at an unresponsive name server, plus a
+/// margin.
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
 /// The hosts and ports that a join source lists, before DNS resolution.
@@ -35,8 +36,8 @@ pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 pub(crate) struct Lookup {
     io: Arc<Io>,
     rate_limiter: RateLimiter,
-    /// The auto-detected provider settings (such as a region) logged so far, so that each is logged
-    /// only once.
+    /// Prevents duplicate log lines. Providers detect some settings automatically, such as the
+    /// region, and this set holds those that were already logged.
     logged: Arc<Mutex<BTreeSet<String>>>,
     /// The port for addresses without one: this agent's own gossip port, as in Consul.
     default_port: u16,
@@ -103,7 +104,7 @@ impl Source {
         }
     }
 
-    /// The provider query of this join source, if the provider reads local files.
+    /// Returns this entry's `provider=...` query if the provider reads addresses from local files.
     pub(crate) fn of_files(&self) -> Option<&Query> {
         match self {
             Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
@@ -134,8 +135,11 @@ impl Lookup {
         }
     }
 
-    /// Looks up a join source once. `agents` is the number of agents that share the quota of its
-    /// cloud API. While the source is rate limited, its cached result is returned.
+    /// Resolves one `retry_join` entry to addresses. While the entry is rate limited, the
+    /// provider's previous result is reused.
+    ///
+    /// `agents` is the number of agents that share the cloud API's quota. More agents mean a
+    /// stricter rate limit.
     pub(crate) async fn source(
         &self,
         source: &Source,
@@ -159,7 +163,8 @@ impl Lookup {
         }
     }
 
-    /// Allows an immediate new lookup of the join sources whose API rejected the credentials.
+    /// Lifts the rate limit for lookups that failed because a cloud API rejected the credentials.
+    /// They can then be retried immediately.
     pub(crate) fn clear_auth_errors(&self) {
         self.rate_limiter.clear_auth_errors();
     }

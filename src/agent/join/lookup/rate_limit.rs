@@ -1,4 +1,5 @@
-//! Rate limits requests to cloud APIs, and returns the cached result in between.
+//! Limits the rate of requests to cloud APIs. A lookup that comes too early gets the previous
+//! result from a cache.
 //!
 //! Many events trigger a lookup: a backoff expires, the leader is lost, or an unreachable address
 //! comes back. Known addresses can be joined at any rate, but an API's quota is shared by all
@@ -12,8 +13,8 @@ use tokio::time::Instant;
 
 use crate::agent::common::lock;
 
-/// The cluster size that a provider's minimum interval assumes. Larger clusters scale the interval
-/// up.
+/// Each provider's minimum interval between API requests assumes a cluster of this many agents.
+/// With twice as many agents, the interval doubles.
 const AGENTS: usize = 3;
 
 /// The result of a lookup.
@@ -33,8 +34,8 @@ struct Cached {
 }
 
 impl RateLimiter {
-    /// The cached result, if the query is still rate limited. A cached error carries the time
-    /// remaining until the next attempt.
+    /// Returns the cached result of `query`, or `None` if the query may be sent again. If the
+    /// result is an error, it says how long to wait before retrying.
     pub(crate) fn cached(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut cache = lock(&self.cache);

@@ -10,8 +10,8 @@ use crate::http::{Abandoned, NodeError};
 use crate::types::Reason;
 
 impl BootstrapDriver {
-    /// Aborts the bootstrap proposal that this server has accepted, if the protocol cannot resolve
-    /// it on its own.
+    /// Aborts a stuck attempt to create a cluster, on an operator's request. This server must have
+    /// accepted the proposal for that cluster.
     ///
     /// # Errors
     /// `Failed` if this server has accepted no proposal, or the proposal can still make progress.
@@ -43,8 +43,8 @@ impl BootstrapDriver {
     /// Checks that the bootstrap proposal is stuck. A proposal that still makes progress must not
     /// be abandoned, because it could succeed on other servers.
     ///
-    /// `Decision::Ask` (query the other servers) does not show whether the proposal is stuck, so
-    /// the last published status decides in that case.
+    /// If `decision` is `Decision::Ask`, this server is about to query the other servers and has no
+    /// new verdict yet. The proposal then counts as stuck if the last published status said so.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
         match ledger.seat() {
             Seat::Member(cluster) => {

@@ -8,11 +8,12 @@ use crate::bootstrap::{self, Admission, Seat, Speech};
 impl BootstrapDriver {
     /// Checks whether to accept a raft message. The error explains a rejection.
     ///
-    /// A malformed message has no effect, nor has one for a raft id that used this address before.
+    /// A malformed message changes nothing. Neither does a message addressed to a different raft
+    /// id, such as a server that previously had this address.
     ///
-    /// A server without a cluster rejects the message unless it knows a member of the sender's
-    /// cluster. This does not exclude a legitimate leader: it found this server through gossip, so
-    /// gossip has also told this server about the leader's cluster.
+    /// If this server has no cluster yet, it accepts the message only if it knows a member of the
+    /// sender's cluster. A legitimate leader passes this check. The leader found this server
+    /// through gossip, so gossip has also told this server about the leader's cluster.
     pub(crate) async fn admit(&self, speech: Speech, message: &[u8]) -> Result<(), String> {
         if *self.speech.borrow()
             == Some(Speech {
@@ -53,8 +54,8 @@ impl BootstrapDriver {
         }
     }
 
-    /// Returns why this server may not join a cluster yet: it has not tried all its join sources,
-    /// or it has found more than one cluster.
+    /// Returns the reason why this server must not join a cluster yet, if there is one. Either some
+    /// `retry_join` entries have not been tried, or more than one cluster was found.
     fn obstacle(&self) -> Option<String> {
         if !*self.sources_tried.borrow() {
             return Some("not all join sources have been tried yet".to_owned());

@@ -1,5 +1,6 @@
-//! Events that may change a bootstrap decision: changes to the gossip member list, results from
-//! join sources, and raft's first commit.
+//! Wakes the bootstrap loop when its next step may have changed. That happens when the gossip
+//! member list changes, when `retry_join` yields new results, and when raft commits its first
+//! entry.
 
 use std::sync::Arc;
 
@@ -10,8 +11,8 @@ use crate::agent::membership::evidence::Evidence;
 use crate::raft::StatusWatch;
 use crate::types::Member;
 
-/// Watches the inputs of the bootstrap decision, so that a change between making a decision and
-/// starting to wait is not missed.
+/// Subscriptions to the state from which the bootstrap loop chooses its next step. If that state
+/// changes after the loop has read it, the loop's next wait returns at once. No wakeup is lost.
 #[derive(Debug)]
 pub(super) struct Events {
     members: watch::Receiver<Arc<[Member]>>,

@@ -1,5 +1,5 @@
-//! Collects the facts for a bootstrap decision: from gossip, from the servers themselves, and from
-//! join sources.
+//! Gathers what this server needs to choose its next bootstrap step. The data comes from gossip,
+//! from querying other servers, and from `retry_join` lookups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,18 +12,18 @@ use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server,
 use crate::peers::FRESH;
 use crate::types::{Member, RaftId, ServerRole};
 
-/// How long an attempt to bootstrap a cluster may stay unresolved before its servers query each
-/// other for the outcome. This is much longer than the proposing server's timeout, so that a slow
-/// attempt is not disturbed.
+/// If an attempt to bootstrap a cluster has no known outcome after this long, the participating
+/// servers ask each other what happened. The server that proposed the cluster times out much
+/// sooner, so these queries do not disturb an attempt that is merely slow.
 const OVERDUE: Duration = Duration::from_secs(4);
 
-/// What each server in a bootstrap attempt last reported about the attempt's outcome, and when.
-/// `None` means that the server did not respond.
+/// Each server's latest answer to the question of how a bootstrap attempt ended, with the time at
+/// which the answer was recorded. The answer is `None` if the server did not respond.
 pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
 
 impl BootstrapDriver {
-    /// Records a server's response about the outcome of a bootstrap attempt, or that it did not
-    /// respond. A response from an unexpected raft id counts as no response.
+    /// Records how a bootstrap attempt ended according to `server`. `answer` is `None` if the
+    /// server did not respond. An answer from any other raft id is treated as `None`.
     pub(super) fn note_fate(&self, server: RaftId, answer: Option<Answer>) {
         let answer = answer.filter(|answer| answer.from == server);
         let fate = answer.and_then(|answer| match answer.says {
@@ -42,9 +42,9 @@ impl BootstrapDriver {
     /// Collects the inputs of a bootstrap decision.
     pub(super) fn view(&self, ledger_store: &LedgerStore) -> View {
         let fates = lock(&self.fates);
-        // Read `heard_of` before `members`. It holds clusters that have no member in the member
-        // list yet. Gossip may move a cluster from there to `members` at any time, so reading in
-        // the opposite order could miss it in both.
+        // The order of these two reads matters. `heard_of()` includes clusters whose agents are not
+        // in `members()` yet. Gossip may move a cluster from `heard_of()` to `members()` at any
+        // time. If `members()` were read first, both reads could miss that cluster.
         let called = self.deps.gossip.heard_of();
         let members = self.deps.gossip.members();
         let others = members.iter().filter_map(|member| self.peer(member));
@@ -108,7 +108,8 @@ impl BootstrapDriver {
     }
 }
 
-/// How many servers a server waits for, according to its `bootstrap` and `bootstrap_expect`.
+/// Returns how many servers must be present to create a cluster, according to the `bootstrap` and
+/// `bootstrap_expect` settings in `role`.
 pub(crate) const fn expectation(role: &ServerRole) -> Expectation {
     match (role.bootstrap, role.expect) {
         (true, _) => Expectation::Alone,

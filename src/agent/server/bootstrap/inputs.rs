@@ -1,5 +1,4 @@
-//! The inputs of the bootstrap driver: this server's settings, the modules that it uses, and its
-//! errors.
+//! Defines the settings, dependencies and error type of `BootstrapDriver`.
 
 use std::sync::Arc;
 
@@ -43,7 +42,8 @@ pub(crate) struct Dependencies {
 /// Why a step of the bootstrap failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BootstrapError {
-    /// The bootstrap record could not be written. No message that depends on it was sent.
+    /// This server could not write its bootstrap state to disk. It has not told any other server
+    /// about the unsaved state.
     #[error("write the bootstrap record")]
     Disk(#[from] DataDirError),
     /// Raft did not accept its first entry.

@@ -10,9 +10,9 @@ use crate::datadir::{DataDir, DataDirError};
 /// Name under which this server's bootstrap state is stored in the data directory.
 pub(crate) const RECORD: &str = "founding";
 
-/// Name of the marker file that says that an empty raft log is expected. It is created just before
-/// this server joins a cluster, and removed after raft's first write. If a cluster member starts
-/// with an empty log and no marker, its log was lost.
+/// Name of the marker file that distinguishes a new, empty raft log from a lost log. The file is
+/// created just before this server joins a cluster, and removed after raft's first write. If a
+/// cluster member starts with an empty log and no marker, its log was lost.
 const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 
 /// The bootstrap record ([`Ledger`]), kept in sync with its file.
@@ -27,8 +27,8 @@ pub(crate) struct LedgerStore {
 }
 
 impl LedgerStore {
-    /// Loads the persisted bootstrap state. If this server stopped while waiting for others to
-    /// accept its proposal of a new cluster, that proposal is aborted.
+    /// Loads the bootstrap state from disk. This server may have proposed a new cluster and then
+    /// stopped before the other servers accepted. Such an unfinished proposal is aborted here.
     ///
     /// # Errors
     /// If the record is damaged, or cannot be written.
@@ -51,7 +51,8 @@ impl LedgerStore {
         &self.ledger
     }
 
-    /// Watches which cluster's raft messages this server accepts.
+    /// Subscribes to the id of the cluster with which this server exchanges raft messages. The
+    /// value also says whether that cluster has committed an entry.
     pub(crate) fn speech(&self) -> watch::Receiver<Option<Speech>> {
         self.speech.subscribe()
     }

@@ -7,7 +7,7 @@ use crate::bootstrap::Waiting;
 use crate::types::{ClusterId, Member, MemberStatus, Reason};
 use crate::why::Said;
 
-/// The message when the bootstrap rules have decided to wait.
+/// Builds the status message that tells an operator what the bootstrap is waiting for.
 pub(super) fn waiting(waiting: &Waiting) -> Said {
     Said {
         reason: waiting.reason(),
@@ -25,9 +25,11 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
     }
 }
 
-/// The message when a cluster exists but has not added this server yet. It lists the cluster's
-/// failed servers, since they may be the cause. If none of its servers is known, the cluster may be
-/// gone, and the message notes that only the data directory refers to it.
+/// Builds the status message for a server that is waiting to be added to an existing cluster.
+///
+/// The message lists the cluster's failed servers, since they may be causing the wait. If gossip
+/// knows no live or failed server of the cluster, the cluster may no longer exist. The message then
+/// says that the cluster is known only from the data directory.
 pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     let with = |status: MemberStatus| {
         let servers = members

@@ -1,6 +1,6 @@
-//! Drives the bootstrap protocol: collects the inputs, gets a decision from
-//! [`bootstrap`](crate::bootstrap), persists it before any other server can see it, and executes
-//! it.
+//! Runs the protocol by which servers agree to create a new cluster. A loop collects the current
+//! state, asks [`bootstrap`](crate::bootstrap) for the next step, and executes that step. State
+//! changes are written to disk before any other server can see them.
 //!
 //! This module contains no protocol rules, only timing: how long a response stays valid, how long a
 //! proposal may take, and when it is overdue.
@@ -40,9 +40,10 @@ pub(crate) use ledger::{LedgerStore, RECORD};
 /// Timeout for a bootstrap request to another server. It allows for a hundred round trips within a
 /// datacenter and a busy disk.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
-/// How often the next bootstrap step is re-evaluated when no event arrives.
+/// Interval at which the bootstrap loop reconsiders its next step if nothing wakes it earlier.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a server started with `-bootstrap` waits for the first results of its join sources.
+/// How long a server with the `-bootstrap` flag searches its `retry_join` entries for an existing
+/// cluster before it goes ahead.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
@@ -58,7 +59,8 @@ pub(crate) struct BootstrapDriver {
     /// Whether the first round of join attempts has finished or timed out.
     sources_tried: watch::Sender<bool>,
     said: watch::Sender<Said>,
-    /// The state of the bootstrap as structured data; `None` once there is a cluster.
+    /// Publishes how many servers the bootstrap needs and which are present. The value is `None`
+    /// once a cluster exists.
     progress: watch::Sender<Option<why::Founding>>,
     changed: Notify,
 }
@@ -92,7 +94,8 @@ impl BootstrapDriver {
         self.said.subscribe()
     }
 
-    /// The state of the bootstrap as structured data; `None` once there is a cluster.
+    /// Subscribes to the bootstrap's progress: how many servers it needs and which are present. The
+    /// value is `None` once a cluster exists.
     pub(crate) fn progress(&self) -> watch::Receiver<Option<why::Founding>> {
         self.progress.subscribe()
     }
@@ -135,8 +138,8 @@ impl BootstrapDriver {
         );
     }
 
-    /// Removes the `raft-unspoken` marker file after raft's first write. From then on, an empty log
-    /// at startup means that the log was lost.
+    /// Waits for raft's first write, then removes the marker file that permits an empty raft log.
+    /// From then on, an empty log at startup means that the log was lost.
     async fn clear_marker_on_first_write(&self) {
         self.deps.raft.has_spoken().await;
         if let Err(error) = self
@@ -181,9 +184,11 @@ impl BootstrapDriver {
         }
     }
 
-    /// With `-bootstrap`, waits for the first round of join attempts. This server would create a
-    /// cluster without consulting others, so it first looks for an existing cluster to join.
-    /// Servers that do not respond in time are ignored.
+    /// If `-bootstrap` is set, waits until every `retry_join` entry has been tried once, or until a
+    /// timeout.
+    ///
+    /// With that flag, a server creates a cluster without asking other servers. The wait gives it a
+    /// chance to find and join an existing cluster instead.
     async fn wait_for_sources(&self) {
         if self.settings.expectation != bootstrap::Expectation::Alone {
             return;
@@ -222,8 +227,10 @@ impl BootstrapDriver {
         Ok(())
     }
 
-    /// Persists the new bootstrap state, but only if deciding again under the lock gives the same
-    /// result. The decision's inputs may have changed while the lock was not held.
+    /// Writes the new bootstrap state `ledger` to disk, unless it is already outdated.
+    ///
+    /// The lock was released after `ledger` was computed, so the inputs may have changed. This
+    /// function repeats the decision under the lock and writes only if the result is the same.
     async fn record(&self, ledger: Ledger, change: Change) -> Result<(), BootstrapError> {
         let mut ledger_store = self.ledger_store.lock().await;
         let decided = Decision::Write {
@@ -300,8 +307,8 @@ impl BootstrapDriver {
         }
     }
 
-    /// Publishes the progress of the bootstrap as structured data. `Decision::Ask` only gathers
-    /// information, so it leaves the published value unchanged.
+    /// Publishes how many servers the bootstrap needs and which are present. Does nothing for
+    /// `Decision::Ask`, because that step only queries other servers.
     fn publish_progress(&self, view: &bootstrap::View, decision: &Decision) {
         if matches!(decision, Decision::Ask(_)) {
             return;
@@ -330,8 +337,8 @@ impl BootstrapDriver {
         });
     }
 
-    /// Publishes why the bootstrap is waiting, then sleeps until an input of the decision may have
-    /// changed since the last call to `Events::mark`.
+    /// Publishes `said`, the reason why the bootstrap cannot proceed. Then sleeps until something
+    /// may have changed. Any change since the last call to `Events::mark` ends the sleep.
     async fn wait(&self, said: Said, events: &mut Events) {
         self.publish_status(said);
         tokio::select! {

@@ -4,8 +4,11 @@
 use crate::bootstrap::{Decision, Expectation, View, Waiting};
 use crate::why::Founding;
 
-/// The bootstrap progress that a decision implies; `None` if a cluster exists. For most
-/// `Decision::Wait` cases, it only lists the servers that are present.
+/// Summarises the bootstrap's progress for the status report. Returns `None` if a cluster already
+/// exists.
+///
+/// The summary always lists the servers that are present. Some decisions add details, such as the
+/// proposer or the servers that do not respond.
 pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
     let expect = match view.own.expectation {
         Expectation::Nothing => None,

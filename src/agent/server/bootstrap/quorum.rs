@@ -1,4 +1,5 @@
-//! Reports, on a server whose cluster exists, whether enough voters are present to elect a leader.
+//! Reports whether enough voters are available to elect a leader. This starts once the server
+//! belongs to a cluster.
 //!
 //! [`autopilot`](crate::autopilot) detects a lost quorum, and this module only reports it. Recovery
 //! can lose data, so it is always left to an operator.
@@ -17,9 +18,11 @@ use crate::why::Said;
 
 /// How often the voters are checked while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long to wait for a new leader before reporting voters as missing. This allows for three
-/// elections. Gossip takes about 5 s to detect a dead leader, so the report may be incomplete at
-/// first. It is still accurate within the 10 s allowed for explaining an outage.
+/// How long to wait for a new leader before reporting voters as missing. This is enough for three
+/// elections.
+///
+/// The first report may be incomplete, because gossip takes about 5 s to detect that the old leader
+/// is dead. That still meets the goal of explaining an outage within 10 s.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 impl BootstrapDriver {
@@ -47,7 +50,8 @@ impl BootstrapDriver {
         let silent = self.deps.peers.table(|table, now| table.silent(now));
         match quorum_lost(&peers(status), &servers(&members), &silent) {
             Some(lost) => messages::quorum_lost(&lost),
-            // The leader that added this server was lost before it could send the list of voters.
+            // This server has no raft configuration yet. A leader started to add it, but was lost
+            // before sending the configuration.
             None if status.peers.is_empty() => messages::joining(cluster, &members),
             None => messages::leaderless(cluster, GRACE_PERIOD),
         }

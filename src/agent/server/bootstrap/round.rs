@@ -19,8 +19,8 @@ use crate::types::{ClusterId, RaftId};
 /// Timeout for one attempt to bootstrap a cluster. It allows for a hundred round trips and an fsync
 /// on a slow disk.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
-/// Base of the random backoff after a failed bootstrap attempt. The upper bound doubles with each
-/// consecutive failure.
+/// Base delay for retrying a failed bootstrap attempt. The actual delay is random, and its upper
+/// limit doubles with each consecutive failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum backoff after a failed bootstrap attempt.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -114,8 +114,9 @@ impl BootstrapDriver {
         }
     }
 
-    /// Notifies the other servers that the bootstrap proposal was aborted, so that they can accept
-    /// another one. A server that misses the message finds out later by querying the others.
+    /// Tells the other servers that this server aborted its bootstrap proposal, which frees them to
+    /// accept a different proposal. Delivery is best effort: a server that misses the message asks
+    /// for the outcome later.
     async fn broadcast_abort(&self, tally: &Tally) {
         let message = Message::Over(tally.proposal().ballot);
         let told = tally

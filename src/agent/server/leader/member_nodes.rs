@@ -1,7 +1,8 @@
-//! The leader writes the members of gossip to the catalogue: for each member the check
-//! `serfHealth`, and for servers the service `consul`.
+//! Mirrors the gossip member list into the catalogue. The leader writes a `serfHealth` check for
+//! each member, and a `consul` service for each server.
 //!
-//! Agents write the other parts of their node themselves. Sessions and DNS depend on `serfHealth`.
+//! Sessions and DNS rely on `serfHealth` to tell whether a node is alive. Each agent writes the
+//! rest of its catalogue entry itself.
 
 use std::time::Duration;
 

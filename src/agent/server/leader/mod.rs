@@ -32,8 +32,8 @@ use stale_nodes::StaleNodes;
 
 /// How often a leader checks the health of the servers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a leader checks the servers while there are learners. It polls faster then, because no
-/// event reports that a learner has caught up or has been healthy long enough to promote.
+/// Shorter polling interval that the leader uses while there are learners. No event signals that a
+/// learner has caught up or has been healthy long enough, so the leader must poll to promote it.
 const LEARNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
@@ -178,9 +178,12 @@ impl Reconciler {
         self.peers.table(|table, now| table.fails_tls(server, now))
     }
 
-    /// Whether a new server may be added to raft, which cannot replicate to it if the TLS handshake
-    /// fails. Being a gossip member does not rule that out, because gossip checks only the gossip
-    /// key. Other probe failures, such as a timeout, do not exclude the server.
+    /// Probes a new server before it is added to raft. Returns `false` if the TLS handshake fails,
+    /// because raft could not replicate to that server. Other failures, such as a timeout, are
+    /// ignored.
+    ///
+    /// A server with a bad certificate can still be a gossip member, because gossip checks only its
+    /// own encryption key.
     async fn may_add(&self, server: &Server) -> bool {
         if !self.tls.dials_tls() {
             return true;
@@ -229,8 +232,8 @@ impl Reconciler {
         status.peer(raft_id).map(|entry| entry.peer.name.clone())
     }
 
-    /// Marks a dead server as left in the member list, because the cluster no longer waits for it
-    /// (as in Consul). It may join again.
+    /// Changes a dead server's gossip status from failed to left, as Consul does. This shows that
+    /// the cluster no longer waits for the server. The server may still rejoin later.
     fn mark_left(&self, raft_id: RaftId) {
         let is_dead = |it: &Server| it.raft_id == raft_id && it.status == MemberStatus::Failed;
         if let Some(dead) = servers(&self.gossip.members()).into_iter().find(is_dead)

@@ -10,8 +10,8 @@ use crate::raft::Raft;
 use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, State};
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// A catalogue node is removed after it has been missing from the member list for this long. A
-/// newly started agent learns of all members much sooner.
+/// A node is removed from the catalogue once it has been missing from the gossip member list for
+/// this long. The delay gives a newly started leader ample time to learn of all members.
 const STALE_AFTER: Duration = Duration::from_secs(15);
 
 /// Retry delay after a failed catalogue write. It limits log noise on a partitioned leader, where
@@ -84,9 +84,11 @@ impl StaleNodes {
     }
 }
 
-/// Whether a node belongs to an agent, as opposed to an external node that was registered through
-/// the API and never appears in gossip. Version 0.1 wrote no `serfHealth` check, so the
-/// `consul-version` metadata also identifies an agent.
+/// Returns whether an agent runs on this catalogue node. Other nodes were registered through the
+/// API and never appear in gossip.
+///
+/// An agent's node normally has a `serfHealth` check. Version 0.1 did not write that check, so
+/// `consul-version` metadata counts too.
 fn has_agent(state: &State, node: &NodeRecord) -> bool {
     let has_check = state.health(node.name.as_str(), SERF_HEALTH).is_some();
     let has_version = node.meta.iter().any(|(key, _)| key == "consul-version");

@@ -43,9 +43,9 @@ pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
     sync(dir)
 }
 
-/// Changes the owner of all files that a recovery has written, including temporary ones, to the
-/// owner of the data directory. A command run by root must not leave files that the agent's user
-/// cannot read or replace.
+/// Gives all files that the recovery wrote, including temporary files, the same owner as the data
+/// directory. The recovery may run as root, and the agent's user account must still be able to read
+/// and replace them.
 pub(super) fn restore_ownership(dir: &Path, name: &str) -> Result<(), RecoverError> {
     let here = fs::metadata(dir).map_err(RecoverError::file("stat", dir))?;
     let owner = (here.uid(), here.gid());

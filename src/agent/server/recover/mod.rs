@@ -1,10 +1,10 @@
-//! Recovers a server whose cluster has lost its quorum, in the data directory of the stopped agent.
+//! Recovers a server whose cluster has lost its quorum. The recovery rewrites the server's data
+//! directory while raft is not running.
 //!
-//! There are two ways to start it: the command `operator raft recover` ([`plan`], [`apply`]), and
-//! Consul's file `raft/peers.json`, which the next start of the agent reads. Both first record what
-//! they are going to do, and then do it in [`Step`]s, each of which can be repeated. An agent that
-//! finds an unfinished recovery at its start finishes it first, so a crash in the
-//! middle does no harm.
+//! An operator can run `operator raft recover` ([`plan`], [`apply`]), or create Consul's
+//! `raft/peers.json` file, which the agent reads at its next start. Either way, the plan is first
+//! written to disk and then executed in idempotent [`Step`]s. A crash does no harm, because the
+//! agent completes an unfinished recovery at startup.
 //!
 //! [`majorities_meet`](crate::autopilot::majorities_meet) decides whether the cluster keeps its id;
 //! see [ADR 12](crate::docs::adr::adr_0012_recovery).
@@ -80,8 +80,8 @@ pub fn plan(dir: &Path) -> Result<Plan, RecoverError> {
     })
 }
 
-/// Makes the server the only voter of a new cluster with all its data, or finishes an unfinished
-/// recovery. Does blocking I/O.
+/// Creates a new cluster that has this server as its only voter and keeps all of this server's
+/// data. If an earlier recovery was interrupted, finishes that recovery instead. Does blocking I/O.
 ///
 /// # Errors
 /// See [`BrokenOff`].
@@ -171,9 +171,10 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let raft_id = load_raft_id(dir, path)?;
     let ledger = load_ledger(dir)?;
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
-    // Check raft's data as well as the bootstrap record (`ledger`) for whether the cluster exists.
-    // The process may have crashed after raft's first commit, before updating that record. A second
-    // log entry also counts: a leader wrote it, and may have acknowledged it.
+    // Determine whether the cluster was ever formed. The stored bootstrap state (`ledger`) may not
+    // say so, if the process crashed right after raft's first commit. So also check raft's data for
+    // a commit, or for any entry after the initial one. Only a leader writes such an entry, and it
+    // may have acknowledged the write.
     let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
     let cluster_exists = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
     let cluster = ledger

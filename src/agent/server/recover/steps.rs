@@ -23,7 +23,8 @@ const RECORD: &str = "recovery";
 pub enum Step {
     /// Back up the raft directory and the `.record` files.
     Backup,
-    /// Write the new cluster into the bootstrap record. From here on the old cluster is refused.
+    /// Store the new cluster id in the server's bootstrap state. If the id changed, the server now
+    /// rejects raft messages from the old cluster.
     Ledger,
     /// Write the new cluster id into the file `cluster.record`.
     Cluster,
@@ -86,8 +87,9 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Records that the server of this data directory becomes the only voter of a new cluster, or
-    /// continues an unfinished recovery. Changes nothing else. Does blocking I/O.
+    /// Begins a recovery that will make this server the only voter of a new cluster. This only
+    /// writes the plan to disk; no step runs yet. If an unfinished recovery exists, that recovery
+    /// is returned instead. Does blocking I/O.
     ///
     /// # Errors
     /// See [`RecoverError`].
@@ -158,8 +160,8 @@ impl Recovery {
     /// See [`RecoverError`]; repeat the step then.
     pub fn step(&self, step: Step) -> Result<(), RecoverError> {
         let done = self.carry_out(step);
-        // Fix file ownership even after an error, because the next attempt may run as the agent's
-        // user instead of root.
+        // Restore file ownership even after an error. This run may be root's, while the next
+        // attempt may run under the agent's own account.
         let given = backup::restore_ownership(&self.path, &self.intent.backup);
         done.and(given)
     }
@@ -213,7 +215,8 @@ impl Recovery {
         let record = record_of(&self.path);
         match step {
             Step::Backup => self.left_begun(record),
-            // Check the bootstrap record on disk: a write that failed may still have replaced it.
+            // A write can report an error and still have replaced the file. So read the bootstrap
+            // state back to see whether it changed.
             Step::Ledger if self.is_ledger_old() => self.left_begun(record),
             Step::Ledger | Step::Cluster | Step::Snapshot | Step::Log | Step::File => Left::Half {
                 backup: self.path.join(&self.intent.backup),

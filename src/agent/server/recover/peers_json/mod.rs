@@ -1,8 +1,8 @@
-//! Consul's `raft/peers.json`: the raft configuration for the next start, which an operator writes
-//! on every remaining server.
+//! Recovers a cluster from Consul's `raft/peers.json`. An operator writes this file on every
+//! surviving server, and it replaces the raft configuration at the next start.
 //!
-//! As in Consul, if there is no `peers.info` beside it, this is the server's first start, and the
-//! file is removed without effect.
+//! A server creates `raft/peers.info` at its first start. If `peers.info` is missing, the server is
+//! new, and `peers.json` is deleted without being applied, as in Consul.
 
 #[cfg(test)]
 mod tests;
@@ -74,8 +74,8 @@ pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError>
     Ok(())
 }
 
-/// Applies `peers.json`, if there is one. Otherwise creates `peers.info`, whose presence shows that
-/// the server has started before. Does blocking I/O.
+/// Applies `peers.json` if it exists. On the server's first start, only creates `peers.info`, which
+/// marks the server as having run before. Does blocking I/O.
 pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let info_file = info_file(path);
     if !info_file.exists() {
@@ -258,9 +258,11 @@ fn listed<'a>(peers: impl Iterator<Item = &'a StoredPeer>) -> String {
     join_with(texts, ", ")
 }
 
-/// The cluster id after the recovery. It is kept if every majority of the old voters overlaps every
-/// majority of the new ones, which rules out a split brain. Otherwise the new id is a hash of the
-/// old id and the new voters, so that all servers with the same file agree on it.
+/// Chooses the cluster id to use after the recovery.
+///
+/// The old id is kept if a split brain is impossible, meaning that every majority of the old voters
+/// overlaps every majority of the new voters. Otherwise the new id is a hash of the old id and the
+/// new voters. All servers with the same `peers.json` thus compute the same id.
 fn next_cluster(former: ClusterId, stored: &Stored, peers: &[StoredPeer]) -> ClusterId {
     let voters = peers.iter().filter(|peer| peer.is_voter);
     let voters: BTreeSet<RaftId> = voters.map(|peer| peer.id).collect();
