@@ -10,16 +10,18 @@ use tokio::time::{Instant, timeout_at};
 
 use super::frame::{Frame, HEAD_BYTES};
 
-/// How many frame headers are written into one allocation.
+/// The number of frame headers to allocate space for at a time.
 const HEADS: usize = 64;
 
 /// A connection with at least this many requests in flight counts as busy, and batches its writes.
 /// Raft alone never makes a connection busy: it has at most two requests in flight.
 const BUSY_FROM: usize = 4;
 
-/// Yields if the connection has many open requests, so that other tasks can add their frames to the
-/// next write. Otherwise each frame would cost a system call: queueing a frame wakes the writing
-/// task, and tokio runs a newly woken task first.
+/// Yields to the scheduler if the connection has many requests in flight. Other tasks can then
+/// queue their frames, and a single write sends them all.
+///
+/// Without the yield, each frame would cost a system call. Queueing a frame wakes the writer task,
+/// and tokio runs a newly woken task before the others.
 pub(super) async fn let_others_queue(open_requests: usize) {
     if open_requests >= BUSY_FROM {
         tokio::task::yield_now().await;
@@ -34,10 +36,10 @@ pub(super) struct Outbox {
     chunks: VecDeque<Bytes>,
     /// The total length of `chunks`, in bytes.
     bytes: usize,
-    /// When bytes were last written, or added to an empty outbox. Used to detect a stalled
-    /// connection.
+    /// The start of the timeout that detects a stalled connection. It is reset when bytes are
+    /// written, and when a frame is pushed to an empty queue.
     last_progress: Option<Instant>,
-    /// Whether written bytes may still be buffered in a TLS stream.
+    /// Preallocated space for encoding frame headers.
     is_unflushed: bool,
     /// Buffer for the next headers.
     heads: BytesMut,
@@ -67,8 +69,9 @@ impl Outbox {
         self.bytes > 0 || self.is_unflushed
     }
 
-    /// Performs one write, of at least one byte unless the queue is empty. Flushes after the last
-    /// byte, because a TLS stream buffers its output.
+    /// Writes some of the queued bytes to `to` in a single write. At least one byte is written,
+    /// unless the queue is empty. Once the queue is drained, `to` is flushed, because a TLS stream
+    /// buffers its output.
     ///
     /// # Errors
     ///

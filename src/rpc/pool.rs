@@ -44,7 +44,8 @@ impl Pool {
         Self::on(Arc::new(Real), identity, limits)
     }
 
-    /// As [`Pool::with_limits`], dialling from the given host, which may be simulated.
+    /// Creates an empty pool that opens its connections through `host`. Unlike
+    /// [`Pool::with_limits`], this allows a simulated network.
     pub fn on(host: Arc<dyn Host>, identity: Identity, limits: Limits) -> Self {
         Self {
             shared: Arc::new(Shared {
@@ -164,9 +165,11 @@ impl Pool {
         connection
     }
 
-    /// Removes an unresponsive connection from the pool, so that the next request opens a new one.
-    /// Pending requests keep using the old one. When a partition heals, a new connection works at
-    /// once, whereas TCP on Linux may wait two minutes to retransmit (RFC 6298, section 2.5).
+    /// Removes an unresponsive connection from the pool, so that the next request reconnects.
+    /// Pending requests keep using the old connection.
+    ///
+    /// This speeds up recovery after a network partition. A new connection works at once, but on
+    /// the old connection Linux may wait two minutes to retransmit (RFC 6298, section 2.5).
     fn retire(&self, addr: SocketAddr, silent: &Connection) {
         let mut connections = self.shared.connections();
         if connections

@@ -38,8 +38,9 @@ impl Table {
     }
 }
 
-/// Aggregates the checks of a service and of its node. Reports the first critical check, or else
-/// the last check with a warning.
+/// Computes the status and output of an alias check, which mirrors the health of `service` and its
+/// node. The first critical check decides the result. If no check is critical, the last warning
+/// does.
 pub(super) fn state_of(
     service: &str,
     exists: bool,

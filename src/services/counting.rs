@@ -1,4 +1,4 @@
-//! Applies the thresholds of consecutive successes and failures that change a check's state.
+//! Delays a check's change of state until the check has passed or failed enough times in a row.
 
 use crate::definition::RunLimits;
 use crate::types::Health;

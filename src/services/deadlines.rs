@@ -1,5 +1,8 @@
-//! Timer-driven changes: expires TTL checks, finds services that have been critical for too long,
-//! and releases check output whose catalogue write was delayed to reduce load.
+//! Handles the deadlines of services and checks.
+//!
+//! There are three kinds. A TTL check expires if no client renews it. A service is deregistered if
+//! it stays critical for too long. A check's new output is written to the catalogue after a delay,
+//! which reduces load.
 
 use std::collections::BTreeSet;
 
@@ -69,8 +72,10 @@ impl Table {
         self.update(id, Health::Critical, &output, at);
     }
 
-    /// Stores the state that a client reports for a TTL check, and restarts its TTL. Returns `None`
-    /// if the check isn't a TTL check, otherwise whether the catalogue must be updated immediately.
+    /// Stores the state that a client reports for a TTL check, and restarts the TTL.
+    ///
+    /// Returns `Some(true)` if the catalogue must be updated immediately. Returns `None` if `id` is
+    /// not a TTL check.
     pub(super) fn update_ttl(
         &mut self,
         id: &str,

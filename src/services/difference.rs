@@ -1,5 +1,5 @@
-//! Finds the differences between the agent's services and checks and its node's entry in the
-//! catalogue.
+//! Works out which of this agent's services and checks must be written to the catalogue, and which
+//! must be removed from it.
 //!
 //! The agent is authoritative for its own node, except for two entries that the leader manages: the
 //! `serfHealth` check, which reports whether gossip reaches the node, and the `consul` service,
@@ -20,8 +20,10 @@ const SERVICES_MAX: usize = 64;
 /// takes 1 MiB.
 const CHECKS_MAX: usize = 256;
 
-/// A row of the local [`Table`] that a catalogue command writes or removes. The `u64` is the row's
-/// version when the command was built, so that a later change is not mistaken as synced.
+/// Identifies a row of the local [`Table`] to mark as synced once a catalogue write succeeds.
+///
+/// The `u64` is the version of the row that was sent. If the row changes during the write, it gets
+/// a newer version and stays unsynced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mark {
     Node(u64),
@@ -31,8 +33,8 @@ pub(super) enum Mark {
     GoneCheck(String),
 }
 
-/// A catalogue command, and the local services, checks and node to mark as synced once it is
-/// applied.
+/// One write to the catalogue. Once `command` is applied, the local entries listed in `marks` count
+/// as synced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) command: Command,
@@ -75,8 +77,8 @@ impl Table {
         })
     }
 
-    /// Builds a command that registers the unsynced services and checks. Its first registration
-    /// also updates the node, if needed.
+    /// Builds a command that registers the unsynced services and checks. If the node's own data is
+    /// unsynced, the first registration in the command updates the node too.
     fn registrations(&self, one_at_a_time: bool) -> Option<Batch> {
         let mut groups = self.groups();
         if one_at_a_time {
@@ -98,8 +100,9 @@ impl Table {
         })
     }
 
-    /// Builds the registrations that the catalogue lacks, one per service, each with the local rows
-    /// that it covers. The registration for node-level checks comes first.
+    /// Groups the unsynced services and checks into one registration per service. Each registration
+    /// is paired with the rows to mark as synced afterwards. Checks without a service form their
+    /// own registration, which comes first.
     fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
         let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
@@ -174,8 +177,8 @@ impl Table {
         }
     }
 
-    /// Compares the table with the node's catalogue entry, and marks the rows that differ as
-    /// unsynced. `found` is `None` if the node is not in the catalogue.
+    /// Marks the local data as unsynced wherever it differs from the catalogue. `found` is what the
+    /// catalogue holds for this node, or `None` if the node is not registered.
     pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
         let Some(found) = found else {
             self.mark_all_unsynced();

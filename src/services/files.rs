@@ -1,5 +1,5 @@
-//! The files that preserve registered services and checks across restarts. Names and contents are
-//! the same as Consul's.
+//! Stores registered services and checks in files, so that they survive a restart. The files have
+//! the same names and contents as Consul's.
 
 use futures_util::future::BoxFuture;
 use ring::digest::{SHA256, digest};
@@ -12,7 +12,7 @@ use crate::types::{Check, Health, Service};
 pub(super) const SERVICES: &str = "services";
 /// Directory of the checks.
 pub(super) const CHECKS: &str = "checks";
-/// Directory of the latest states of TTL checks.
+/// The directory that stores the last reported state of each TTL check.
 pub(super) const STATES: &str = "checks/state";
 
 /// The names and contents of files.
@@ -20,7 +20,7 @@ type Files = Vec<(String, Vec<u8>)>;
 
 /// Persistent storage for services and checks, backed by the data directory.
 pub trait Keeper: Send + Sync + 'static {
-    /// Writes or removes files in this order. Each file is replaced atomically.
+    /// Writes or removes files, in the order given by `changes`. Each file is replaced atomically.
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>>;
 
     /// The names and contents of the files in a directory.

@@ -54,8 +54,8 @@ struct Shared {
     table: Mutex<Table>,
     keeper: Arc<dyn Keeper>,
     connector: ArcSwap<run::Connector>,
-    /// Held during a registration or deregistration, so that files are written in the same order as
-    /// the table changes.
+    /// Serialises registrations and deregistrations, so that they reach the disk and `table` in the
+    /// same order.
     persist_lock: tokio::sync::Mutex<()>,
     /// Notified of every change.
     changes: watch::Sender<()>,
@@ -63,7 +63,8 @@ struct Shared {
     checks_changed: watch::Sender<()>,
     /// Wakes the timer task when the next deadline, such as a TTL expiry, moves to an earlier time.
     deadline_changed: Notify,
-    /// The sequence number of the latest sync request from [`Services::synced`].
+    /// Counts requests to write pending changes to the catalogue. [`Services::synced`] increments
+    /// it to wake the sync task.
     sync_requests: watch::Sender<u64>,
     /// Incremented to make the sync task compare all local services and checks with the catalogue.
     compare_requests: watch::Sender<u64>,
@@ -113,8 +114,8 @@ impl Services {
         }))
     }
 
-    /// Replaces the agent-wide check settings and the TLS client settings that checks use. Applies
-    /// to later runs of the checks.
+    /// Replaces the settings that all checks share, including their TLS client settings. Each check
+    /// uses the new settings from its next run.
     pub fn configure(&self, rules: Rules, tls: Caller) {
         lock(&self.0.table).rules = rules;
         self.0.connector.store(Arc::new(run::Connector::new(tls)));
@@ -133,7 +134,7 @@ impl Services {
         self.0.is_listed.subscribe()
     }
 
-    /// Notifies of every change of a service or check.
+    /// Returns a receiver that is notified whenever a service or check changes.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.0.changes.subscribe()
     }
@@ -178,7 +179,8 @@ impl Services {
         look(&lock(&self.0.table))
     }
 
-    /// Changes the table, and notifies the tasks that depend on it.
+    /// Runs `change` on the locked table of services and checks, then wakes the tasks that watch
+    /// the table.
     fn change<T>(&self, change: impl FnOnce(&mut Table, Moment) -> T) -> T {
         let at = Moment {
             now: Instant::now(),

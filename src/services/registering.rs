@@ -14,7 +14,7 @@ use crate::types::{Check, Health};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// Prefix of the check that marks a service in maintenance mode; the service's id follows.
+/// A service in maintenance mode gets a check whose id is this prefix followed by the service's id.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// Why an operation on a service or check failed. Messages match Consul's.
@@ -45,8 +45,9 @@ impl ServicesError {
 type Done = Result<(), ServicesError>;
 
 impl Services {
-    /// Registers a service with its checks, or replaces its definition. The service's other
-    /// existing checks are kept, unless `replaces_checks` is set.
+    /// Registers a service and its checks, replacing any service with the same id. The service may
+    /// already have checks that `definition` does not list. They are removed only if
+    /// `replaces_checks` is set.
     ///
     /// # Errors
     /// The service has a script check but `enable_script_checks` is off, or the files cannot be
@@ -194,7 +195,9 @@ impl Services {
         self.persist(FileChange::no_check(&id).into()).await
     }
 
-    /// Rejects a script check if scripts are disabled for its origin (configuration file or API).
+    /// Returns an error if `check` runs a script and scripts are disabled. Scripts are enabled
+    /// separately for configuration files and for the API, and `origin` selects which setting
+    /// applies.
     pub(super) fn may_run(&self, check: &CheckDefinition, origin: Origin) -> Done {
         if !check.probe.is_script() {
             return Ok(());
@@ -216,8 +219,8 @@ impl Services {
 
     /// Persists `files`, then applies `change` to the in-memory table unless the write failed.
     ///
-    /// If the future is dropped, the write still completes in the background. `change` is then
-    /// applied anyway, so that the table matches the files.
+    /// Dropping the future does not stop the write, which completes in the background. So `change`
+    /// is also applied on drop, to keep memory consistent with the disk.
     async fn store_and_apply(
         &self,
         files: Vec<FileChange>,

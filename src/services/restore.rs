@@ -15,8 +15,9 @@ use crate::definition::{
 use crate::types::{Health, Loose};
 
 impl Services {
-    /// Replaces the definitions from configuration files with new ones. Unchanged ones continue to
-    /// run; a service or check from the API with the same id is replaced.
+    /// Loads the services and checks from the configuration files, replacing those loaded earlier.
+    /// Unchanged checks keep running. A definition in a file overrides an API registration with the
+    /// same id.
     ///
     /// A definition that cannot be used is logged and skipped. That is rare, since the
     /// configuration has already been validated.
@@ -50,8 +51,9 @@ impl Services {
             }
             for check in of_services.into_iter().chain(checks) {
                 if !old_checks.remove(&check.id) {
-                    // Delete any stored API definition of this check. Keep its TTL state file,
-                    // which `restore` has yet to read.
+                    // The configuration overrides any API registration of this check, so delete the
+                    // registration's file. Keep the file with the check's TTL state, because
+                    // `restore` reads it later.
                     let [definition, _state] = FileChange::no_check(&check.id);
                     overridden.push(definition);
                 }
@@ -70,8 +72,9 @@ impl Services {
                 table.remove_service(id, at);
             }
         });
-        // Delete the stored API registrations that the configuration overrides. `persist` logs a
-        // failure, which is harmless: a leftover file is overridden again at the next start.
+        // Delete the files of API registrations that the configuration overrides. If that fails,
+        // `persist` logs the error. A leftover file is harmless, because the configuration
+        // overrides it again at the next start.
         drop(self.persist(overridden).await);
     }
 

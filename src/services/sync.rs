@@ -17,11 +17,12 @@ use super::difference::{Batch, Mark};
 use super::table::Table;
 use crate::state::{Applied, Command, NodeInfo, NodeItems};
 
-/// Base interval between full comparisons of the local services and checks with the catalogue
-/// (anti-entropy). A random delay of up to this length is added.
+/// The base interval of anti-entropy, which compares all local services and checks with the
+/// catalogue. Random jitter can make the actual wait up to twice as long.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
-/// Above this number of agents, the anti-entropy interval grows with the cluster, as in Consul.
+/// In clusters with more agents than this, each agent compares its services with the catalogue less
+/// frequently, as in Consul.
 const SCALE_THRESHOLD: usize = 128;
 
 /// Backoff after a failed sync with the catalogue. It is short because a server already waits for
@@ -32,13 +33,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// the catalogue changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
-/// The result of reading a node from the catalogue: the raft index for the next blocking query, and
-/// the node with its services and checks (`None` if it is not registered).
+/// A node's catalogue entry, preceded by the raft index to pass to the next blocking query. The
+/// entry is `None` if the node is not registered.
 type IndexedNode = (u64, Option<NodeItems>);
 
 /// Access to the catalogue on the servers.
 pub trait Catalogue: Send + Sync + 'static {
-    /// The node data that this agent wants the catalogue to have.
+    /// Returns this agent's node as it should appear in the catalogue.
     fn node(&self) -> NodeInfo;
 
     /// The number of agents in the cluster.
@@ -47,8 +48,8 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Completes once servers are known and this agent may register its node.
     fn ready(&self) -> BoxFuture<'_, ()>;
 
-    /// Reads a node's entry and its index. With `newer_than`, blocks until the index exceeds that
-    /// value or the query times out.
+    /// Reads a node's catalogue entry and the entry's raft index. If `newer_than` is set, first
+    /// waits until the index exceeds `newer_than` or the query times out.
     fn look(
         &self,
         node: String,
@@ -58,13 +59,15 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
 
-    /// Handles a cluster that still has servers of release 0.1, which cannot store services. In
-    /// such a cluster, registers only the node, using the old command, and returns true. Otherwise
-    /// does nothing and returns false.
+    /// Registers the node without its services if some server still runs release 0.1. That release
+    /// cannot store services, and needs the old registration command.
+    ///
+    /// Returns `true` if this fallback was used. Otherwise does nothing and returns `false`.
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
-/// The sync task's progress, which callers of [`Services::synced`] wait on.
+/// Tells [`Services::synced`] when the background task has finished the catalogue write that it
+/// requested.
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     /// The sequence number of the latest completed sync request, whether or not it succeeded.
@@ -88,8 +91,8 @@ struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
     last_error: Option<String>,
-    /// The write that the catalogue refused in the latest sync, and why. Kept to avoid logging the
-    /// same error repeatedly.
+    /// The error message for a write that the catalogue refused in the latest sync. It is kept so
+    /// that the same error is not logged again.
     refused: Option<String>,
     /// Whether some server runs a release that cannot store services.
     waits_for_upgrade: bool,
@@ -122,8 +125,8 @@ impl Services {
         }
     }
 
-    /// Requests a comparison with the catalogue soon, because the servers or the node's own data
-    /// have changed.
+    /// Asks the sync task to compare all local services and checks with the catalogue soon. Call
+    /// this when the servers or this node's own data change.
     pub fn look_again(&self) {
         self.0.compare_requests.send_modify(|compare_requests| {
             *compare_requests = compare_requests.saturating_add(1);
@@ -153,8 +156,8 @@ impl Services {
             let outcome = self.round(catalogue, &mut state).await;
             Self::log_outcome(&outcome, &mut state);
             if outcome.is_err() {
-                // Also fail the sync requests that arrived during the failed attempt, instead of
-                // making them wait for another attempt that will probably fail too.
+                // More sync requests may have arrived during the failed attempt. Fail them too.
+                // Otherwise they would wait for another attempt, which would probably also fail.
                 let request = *sync_requests.borrow_and_update();
                 self.complete(request, outcome);
                 sleep(RETRY_AFTER).await;
@@ -177,8 +180,8 @@ impl Services {
         }
     }
 
-    /// Fails every sync request at once, so that callers don't wait. Runs while the agent knows no
-    /// servers, and never returns.
+    /// Answers each request for a catalogue sync with an immediate error. This keeps callers from
+    /// blocking while the agent knows no servers. Never returns.
     async fn fail_requests(&self) {
         let mut sync_requests = self.0.sync_requests.subscribe();
         loop {
@@ -248,7 +251,8 @@ impl Services {
         Ok(())
     }
 
-    /// Writes all unsynced rows. Returns a description of the last rejected write, if any.
+    /// Writes all pending local changes to the catalogue. If the catalogue rejects any writes,
+    /// returns `Ok(Some(_))` with a description of the last rejection.
     async fn write_all(&self, catalogue: &dyn Catalogue) -> Result<Option<String>, String> {
         let mut one_at_a_time = false;
         let mut refused = None;
@@ -257,8 +261,9 @@ impl Services {
             if let Applied::Refused(why) = applied {
                 if one_at_a_time {
                     refused = Some(format!("{}: {why}", named(&batch)));
-                    // Mark the refused batch as synced, so that it does not block the others. The
-                    // next full comparison with the catalogue marks it as unsynced again.
+                    // Pretend that the refused batch was written, so that it does not block later
+                    // batches. The next full comparison with the catalogue finds the difference
+                    // again and causes a retry.
                     self.change(|table, _| table.refused.clone_from(&refused));
                     self.change(|table, _| table.confirm(&batch.marks));
                 }
@@ -272,8 +277,8 @@ impl Services {
     }
 }
 
-/// Marks the synchronisation as idle when dropped, so that no caller waits for a task that has
-/// ended.
+/// A guard that releases all callers waiting for a catalogue sync when the sync task ends.
+/// Otherwise they would wait forever.
 struct IdleOnDrop<'a>(&'a Services);
 
 impl Drop for IdleOnDrop<'_> {
@@ -282,8 +287,8 @@ impl Drop for IdleOnDrop<'_> {
     }
 }
 
-/// Schedules the next full comparison. The interval grows with the cluster size, to limit the load
-/// on the servers.
+/// Returns the next time to compare all local services and checks with the catalogue. Larger
+/// clusters use a longer interval, to limit the load on the servers.
 fn next_comparison(agents: usize) -> Instant {
     let doublings = agents.div_ceil(SCALE_THRESHOLD).next_power_of_two().ilog2();
     let every = COMPARE_EVERY * (doublings + 1);

@@ -46,8 +46,8 @@ pub(super) struct Moment {
     pub(super) jitter: f64,
 }
 
-/// The sync status of a service, check or node: its current local version, and the version last
-/// written to the catalogue.
+/// Tracks whether the catalogue has the latest version of a service, check or node. `changed` is
+/// the current local version. `synced` is the version last written to the catalogue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SyncStatus {
     pub(super) changed: u64,
@@ -76,12 +76,12 @@ pub(super) struct CheckRow {
     /// The version of the check's definition. Results from earlier versions are ignored.
     pub(super) run: u64,
     pub(super) counter: Counter,
-    /// Whether the check was restored at start, and has had no result since.
+    /// Whether the check has yet to produce a result after being restored at agent startup.
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,
-    /// When to write the check's output to the catalogue. Set if only the output changed, because
-    /// such writes are delayed to reduce load.
+    /// The time at which the check's new output must be written to the catalogue. When the output
+    /// changes but the status does not, the write is delayed until this time to reduce load.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
 }
@@ -94,10 +94,10 @@ pub(super) struct Table {
     pub(super) node_sync: SyncStatus,
     pub(super) services: BTreeMap<String, ServiceRow>,
     pub(super) checks: BTreeMap<String, CheckRow>,
-    /// Services that the catalogue may still have and that must be deregistered.
+    /// The ids of the services that still have to be removed from the catalogue.
     pub(super) gone_services: BTreeSet<String>,
-    /// Checks that the catalogue may still have and that must be deregistered, each with the id of
-    /// its service.
+    /// The checks that still have to be removed from the catalogue. Maps each check id to its
+    /// service id.
     pub(super) gone_checks: BTreeMap<String, String>,
     /// When to wake up for the next timed action, such as a TTL expiry. It may be earlier than
     /// needed.
@@ -316,7 +316,7 @@ impl Table {
 }
 
 impl CheckRow {
-    /// When the check's service is deregistered, if the check stays critical.
+    /// Returns the time at which the service will be deregistered if this check stays critical.
     pub(super) fn deregister_at(&self) -> Option<Instant> {
         let after = self.definition.as_ref()?.deregister_after;
         let is_bound = !after.is_zero() && !self.check.service_id.is_empty();

@@ -1,5 +1,6 @@
-//! The settings of autopilot, the leader's automatic promotion and removal of servers. The first
-//! leader writes them and operators can change them.
+//! Stores the autopilot settings. Autopilot runs on the leader, and promotes and removes servers
+//! automatically. The cluster's first leader writes the initial settings, and operators can change
+//! them.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,7 @@ pub struct AutopilotEntry {
     pub modify_index: u64,
 }
 
-/// The settings, once a leader has written them.
+/// The stored autopilot settings. They are absent until a leader writes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Autopilot(Option<AutopilotEntry>);
 
@@ -27,8 +28,8 @@ impl Autopilot {
         self.0.as_ref()
     }
 
-    /// Writes the settings. If `cas` is given, it must equal the current modify index, which is 0
-    /// before the first write.
+    /// Writes the autopilot settings. If `cas` is set, the write succeeds only if `cas` equals the
+    /// modify index of the stored settings. That index is 0 before the first write.
     pub(super) fn set(
         &mut self,
         index: u64,

@@ -28,13 +28,13 @@ pub(super) struct Catalog {
     details: OrdMap<Key, NodeDetails>,
     #[serde(with = "super::map")]
     services: OrdMap<(Key, Key), ServiceEntry>,
-    /// An index of each service's instances. The key is service name, node and service id.
+    /// Finds the instances of a service. Each key is `(service name, node, service id)`.
     #[serde(with = "super::map")]
     instances: OrdMap<(Key, Key, Key), ()>,
     #[serde(with = "super::map")]
     checks: OrdMap<(Key, Key), CheckRow>,
-    /// An index of each service's checks. The key is node, service id, check id; the service id is
-    /// empty for checks of the node.
+    /// Finds the checks of a service instance. Each key is `(node, service id, check id)`.
+    /// Node-level checks have an empty service id.
     #[serde(with = "super::map")]
     checks_of: OrdMap<(Key, Key, Key), ()>,
     services_index: u64,
@@ -78,8 +78,8 @@ impl Catalog {
         true
     }
 
-    /// Wakes the blocking queries affected by a write to a node. These include queries for its
-    /// services and checks, because their results contain data of the node.
+    /// Wakes the blocking queries that a change to node `name` affects. This includes queries for
+    /// the node's services and checks, because their results embed node data.
     pub(super) fn node_changed(&mut self, index: u64, name: &str, changes: &mut Changes) {
         let node = &lower(name);
         let old = self.names.insert(node.clone(), Key::from(name));
@@ -239,8 +239,8 @@ impl Catalog {
         true
     }
 
-    /// Records a change of a check for blocking queries. The check's service counts as changed too;
-    /// for a node-level check, every service on the node does.
+    /// Wakes the blocking queries that a change to a check affects. This includes queries for the
+    /// check's service. A node-level check affects every service on its node.
     fn check_changed(&mut self, index: u64, node: &Key, service_id: &str, changes: &mut Changes) {
         self.checks_index = index;
         self.by_node.set(index, node);
@@ -298,7 +298,8 @@ impl Catalog {
             .map(|(_, node, id)| (node, id))
     }
 
-    /// The lower-case service name, node and id of every service instance, sorted.
+    /// Yields `(service name, node, service id)` for every service instance, in sorted order. All
+    /// three are in lower case.
     pub(super) fn all_instance_keys(&self) -> impl Iterator<Item = (&Key, &Key, &Key)> {
         self.instances
             .keys()

@@ -5,9 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Maps the name of a service or node to the raft index of its last change, for blocking queries.
-/// Removed names are not stored. They all report the index of the latest removal, so that a name's
-/// index never decreases.
+/// Records the raft index at which each service or node last changed. Blocking queries use the
+/// index to detect changes.
+///
+/// The index for a name must never decrease, even after the name is removed from the map. So a
+/// lookup of any missing name returns the index of the most recent removal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ChangeIndexes {
     #[serde(with = "super::map")]
@@ -27,7 +29,8 @@ impl ChangeIndexes {
         }
     }
 
-    /// Index of the name's last change or, for an unknown name, of the latest removal.
+    /// Returns the raft index at which `name` last changed. If `name` is not in the map, returns
+    /// the index of the most recent removal of any name.
     pub(super) fn get(&self, name: &str) -> u64 {
         self.by_name.get(name).copied().unwrap_or(self.gone)
     }

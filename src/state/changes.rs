@@ -1,7 +1,7 @@
 //! What a command changed, used to wake blocking queries.
 //!
-//! A blocking query waits on its topics, so a write wakes only the queries whose result it may have
-//! changed.
+//! The state is divided into topics, such as a single key or a single service. Each blocking query
+//! subscribes to the topics that it reads. A write then wakes only the queries that it may affect.
 
 use std::time::Duration;
 
@@ -46,8 +46,8 @@ pub(crate) enum Interest {
 pub(crate) struct Changes {
     /// The parts of the state that changed, unordered and possibly with duplicates.
     pub(crate) topics: Vec<Topic>,
-    /// Keys that were unlocked because their session ended, each with the time for which it cannot
-    /// be locked again.
+    /// The keys that were unlocked because the lock holder's session ended. Each key cannot be
+    /// locked again for the given duration.
     pub(crate) lock_delays: Vec<(Key, Duration)>,
     /// Whether the whole state was replaced.
     pub(crate) is_restored: bool,

@@ -98,9 +98,11 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the failure to report if this command would lock a key too soon after the previous
-    /// holder's session ended (the lock delay). The leader checks this before proposing the
-    /// command, because the state machine must be deterministic and cannot read a clock.
+    /// Enforces the lock delay: after a lock holder's session ends, the key cannot be locked again
+    /// for a while. Returns the failure to report if this command tries to lock such a key.
+    ///
+    /// The leader calls this before it proposes the command. The state machine cannot make the
+    /// check, because it must be deterministic and so cannot read a clock.
     pub(crate) fn refusal_by_lock_delay(
         &self,
         is_delayed: impl Fn(&str) -> bool,
@@ -190,7 +192,7 @@ pub struct NodeRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Applied {
-    /// The command took effect. Its condition, such as `cas`, held if it had one.
+    /// The command took effect. If it had a condition, such as `cas`, the condition was met.
     Done,
     /// The `cas` condition did not hold, or the lock is not free; nothing changed.
     Mismatch,

@@ -30,7 +30,8 @@ impl Coordinates {
         }
     }
 
-    /// Name and coordinate of the given node, or of all nodes sorted by name.
+    /// Returns the name and network coordinate of `node`. If `node` is `None`, returns them for all
+    /// nodes, sorted by name.
     pub(super) fn list(&self, node: Option<&str>) -> Vec<(String, Coordinate)> {
         match node {
             Some(node) => self.rows.get(&lower(node)).cloned().into_iter().collect(),

@@ -10,8 +10,9 @@ use crate::types::EventId;
 /// Maximum number of stored events. A Consul agent keeps the same number.
 const EVENTS_MAX: usize = 256;
 
-/// A message that a user sends to all agents. Each agent applies the filters to decide whether the
-/// event is meant for it. A filter is a regular expression, or empty to match all.
+/// A message that a user broadcasts to all agents. Each agent uses the `*_filter` fields to decide
+/// whether it is a recipient. Each filter is a regular expression. An empty filter matches
+/// everything.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserEvent {
     /// The event's id.

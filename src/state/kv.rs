@@ -10,7 +10,8 @@ use super::row::{Content, Row, Rows};
 use super::tombstones::{TOMBSTONES_MAX, Tombstones};
 use super::{Applied, KvEntry};
 
-/// The key-value entries, with the indexes and tombstones that blocking queries need.
+/// The key-value store. It also records the raft index of each write and delete, so that blocking
+/// queries can detect changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Kv {
     rows: Rows,
@@ -46,7 +47,8 @@ impl Kv {
         Applied::Done
     }
 
-    /// Deletes a key. As in Consul, deleting a missing key succeeds whatever `cas` is.
+    /// Deletes a key. If the key does not exist, this succeeds without checking `cas`, as in
+    /// Consul.
     pub(super) fn delete(&mut self, index: u64, key: &str, cas: Option<u64>) -> Applied {
         let Some(old) = self.content(key) else {
             return Applied::Done;
@@ -76,7 +78,8 @@ impl Kv {
         keys
     }
 
-    /// Updates a key's modify index after a change to data stored elsewhere, such as its lock.
+    /// Marks a key as modified at `index` without changing its value. Use this when related data in
+    /// another table changes, such as the key's lock.
     pub(super) fn touch(&mut self, index: u64, key: &str) {
         if let Some(mut content) = self.content(key) {
             content.modify_index = index;
@@ -110,9 +113,10 @@ impl Kv {
         self.below(prefix).map(Row::entry).collect()
     }
 
-    /// The sorted names of the keys that begin with the prefix. With a non-empty separator, each
-    /// name is cut after the first separator that follows the prefix, and duplicates are dropped.
-    /// For example, with prefix `a/` and separator `/`, the keys `a/b/c` and `a/b/d` yield `a/b/`.
+    /// Returns the keys that begin with `prefix`, sorted.
+    ///
+    /// A non-empty `separator` makes this work like a directory listing. For example, with prefix
+    /// `a/` and separator `/`, the keys `a/b/c` and `a/b/d` yield the single name `a/b/`.
     pub(super) fn keys(&self, prefix: &str, separator: Option<&str>) -> Vec<String> {
         let separator = separator.filter(|text| !text.is_empty());
         let mut names: Vec<&str> = self
@@ -124,13 +128,16 @@ impl Kv {
         names.into_iter().map(str::to_owned).collect()
     }
 
-    /// The key's modify index or, if the key does not exist, the index of the whole table.
+    /// Returns the raft index at which `key` was last modified. If `key` does not exist, returns
+    /// the index of the last change to any key.
     pub(super) fn index_of_key(&self, key: &str) -> u64 {
         self.content(key).map_or(self.index, |row| row.modify_index)
     }
 
-    /// Raft index of the last write or delete under the prefix. If the prefix is empty, or has
-    /// neither keys nor tombstones, returns the index of the last change to any key.
+    /// Returns the raft index of the last write or delete under `prefix`.
+    ///
+    /// Falls back to the index of the last change to any key in two cases: `prefix` is empty, or
+    /// there are no keys and no recorded deletes under it.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         if prefix.is_empty() {
             return self.index;

@@ -9,11 +9,12 @@ use super::locks::Lock;
 use super::{Applied, State};
 use crate::types::{Health, Session, SessionBehavior, SessionId};
 
-/// A key, with the value and the flags to write to it.
+/// A write to the key-value store, as `(key, (value, flags))`.
 pub(super) type KeyWrite<'a> = (&'a str, (&'a Bytes, u64));
 
 impl State {
-    /// Creates a session. Its node and checks must exist, and no check may be critical.
+    /// Creates a session. A session is tied to a node and to health checks. It is refused if the
+    /// node or a check is not registered, or if a check is critical.
     pub(super) fn begin_session(
         &mut self,
         index: u64,
@@ -65,7 +66,8 @@ impl State {
         }
     }
 
-    /// Writes a key and takes its lock for a session; `Mismatch` if another session holds it.
+    /// Writes a key and locks it for a session. Returns `Mismatch` if another session holds the
+    /// lock.
     pub(super) fn lock_key(
         &mut self,
         index: u64,

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::key::Key;
 use crate::types::SessionId;
 
-/// The lock state of every existing key that has ever been locked.
+/// Tracks which session holds each key's lock. A key has an entry from the first time it is locked
+/// until it is deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Locks {
     #[serde(with = "super::map")]
@@ -20,7 +21,8 @@ pub(super) struct Locks {
 pub(super) struct Lock {
     /// The session that holds the lock, if any.
     pub(super) session: Option<SessionId>,
-    /// How many times the lock was acquired. Clients compare this to check that they still hold it.
+    /// How many times the lock has been acquired. A client that sees this number change knows that
+    /// it has lost the lock.
     pub(super) count: u64,
 }
 

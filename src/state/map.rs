@@ -1,7 +1,8 @@
 //! How a persistent map is written to a snapshot and read back.
 //!
-//! imbl's own deserializer allocates for the declared length before it reads any entry. A snapshot
-//! may come from another machine, so here the map grows only as entries are read.
+//! The `imbl` crate's deserializer trusts the length in its input, and allocates for that many
+//! entries up front. That is risky, because a snapshot may come from another machine. This module
+//! grows the map only as it reads entries.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,8 +1,8 @@
 //! The replicated state and its queries. The same log produces the same state on every server.
 //!
-//! Pure: no I/O, no clock, no randomness, no logging. The effect of each command and the index that
-//! each query returns match Consul's, so that its clients' locks, watches and `cas` loops keep
-//! working.
+//! This module does no I/O or logging, and uses no clock or randomness. Commands have the same
+//! effects as in Consul, and queries report indexes in the same way. Consul clients rely on this
+//! for locks, watches and compare-and-set loops.
 
 mod autopilot;
 mod catalog;
@@ -54,8 +54,10 @@ use catalog::lower;
 use kv::Kv;
 use nodes::Nodes;
 
-/// The state as of one raft index. Cloning is O(1) and shares unchanged data, so readers, snapshots
-/// and blocking queries each hold their own clone.
+/// The replicated state at one raft index.
+///
+/// Cloning is O(1), because clones share unchanged data. So every reader, snapshot and blocking
+/// query holds its own clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     kv: Kv,
@@ -188,9 +190,10 @@ impl State {
         &self.tables
     }
 
-    /// Sets the tables of services, sessions and so on after deserializing. They are serialized
-    /// apart from `State`, so that the first release can still read a snapshot that does not use
-    /// them.
+    /// Attaches the services, sessions and other tables to a deserialized `State`.
+    ///
+    /// Snapshots store these tables in a separate section, because Quorate's first release does not
+    /// know them. That release can still read a snapshot as long as the tables are unused.
     #[must_use]
     pub fn with_tables(self, tables: Tables) -> Self {
         Self { tables, ..self }
@@ -201,15 +204,18 @@ impl State {
         &self.removals
     }
 
-    /// Cancels the removal of these servers, so that they may be added again.
+    /// Takes these servers off the list of permanently removed servers, so that they may rejoin the
+    /// cluster.
     pub fn readmit(&mut self, ids: impl IntoIterator<Item = RaftId>) {
         for id in ids {
             self.removals.forget(id);
         }
     }
 
-    /// Sets the list of removed servers after deserializing. It is serialized apart from `State`,
-    /// so that a snapshot without removed servers keeps the older format.
+    /// Attaches the list of removed servers to a deserialized `State`.
+    ///
+    /// Snapshots store the list in a separate section. While the list is empty, they keep the
+    /// format they had before the list was introduced.
     #[must_use]
     pub fn with_removals(self, removals: Removals) -> Self {
         Self { removals, ..self }
@@ -220,14 +226,17 @@ impl State {
         &self.autopilot
     }
 
-    /// Sets autopilot's settings after deserializing. They are serialized apart from `State`, so
-    /// that a snapshot without them keeps the older format.
+    /// Attaches the autopilot settings to a deserialized `State`.
+    ///
+    /// Snapshots store the settings in a separate section. While there are no settings, snapshots
+    /// keep the format they had before that section was introduced.
     #[must_use]
     pub fn with_autopilot(self, autopilot: Autopilot) -> Self {
         Self { autopilot, ..self }
     }
 
-    /// Runs a query and returns the result's raft index with the result.
+    /// Runs a query. Returns the raft index that blocking queries use to detect changes, followed
+    /// by the answer.
     pub fn query(&self, query: &Query) -> (u64, Answer) {
         let answer = match query {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
@@ -266,9 +275,11 @@ impl State {
         (self.index_of(query), answer)
     }
 
-    /// The raft index of a query's result, which blocking queries compare to detect a change. It
-    /// increases whenever the result changes, and sometimes when it does not. It never decreases,
-    /// and is at least 1 because clients treat 0 as "do not wait".
+    /// Returns the raft index that acts as the version of a query's result. Blocking queries wait
+    /// for this index to increase.
+    ///
+    /// The index increases whenever the result changes, but may also increase without a change. It
+    /// never decreases. It is at least 1, because clients treat 0 as "do not wait".
     ///
     /// Does not build the result. Costs one lookup, or a scan of the keys under the query's prefix.
     pub fn index_of(&self, query: &Query) -> u64 {
@@ -324,8 +335,8 @@ impl State {
                 let name = self.node_key(node);
                 let mut topics = vec![Topic::Node(name.clone())];
                 if !self.has_node(name.as_str()) {
-                    // `node` may be the id of a node that registers later. Its name is not known
-                    // yet, so watch all nodes.
+                    // Nodes are watched by name, but `node` may be an id. The name for that id is
+                    // unknown until the node registers, so watch all nodes.
                     topics.push(Topic::Nodes);
                 }
                 Interest::Topics(topics)

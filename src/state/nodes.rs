@@ -1,7 +1,8 @@
 //! The nodes of the catalogue.
 //!
-//! Names (case-insensitive) and ids are both unique. In this table the newest registration wins. A
-//! second node with a healthy node's name is refused earlier, by gossip or by `State::set_node`.
+//! No two nodes share an id or a name, ignoring case. On a conflict, this table simply replaces the
+//! older node. Gossip and `State::set_node` protect healthy nodes: they refuse a duplicate name
+//! before it gets here.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -21,8 +22,8 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Writes a node, replacing any node with the same id or name. An unchanged record changes
-    /// nothing, not even the index. A renamed node keeps its create index.
+    /// Writes a node, replacing any node with the same id or name. Does nothing if an identical
+    /// record is already stored. A renamed node keeps its create index.
     pub(super) fn register(&mut self, index: u64, record: &NodeRecord) {
         let name = record.name.as_str().to_ascii_lowercase();
         let same_name = self.rows.get(name.as_str());
@@ -58,8 +59,8 @@ impl Nodes {
         was_there
     }
 
-    /// Updates a node's modify index after a change to data that is stored in another table, such
-    /// as its tagged addresses.
+    /// Marks a node as modified at `index` without changing its record. Use this when related data
+    /// in another table changes, such as the node's tagged addresses.
     pub(super) fn touch(&mut self, index: u64, name: &str) {
         let name = name.to_ascii_lowercase();
         if let Some(entry) = self.rows.get_mut(name.as_str()) {
@@ -88,7 +89,9 @@ impl Nodes {
         self.index
     }
 
-    /// Finds a node by id. The all-zero id, which nodes without an agent may have, matches nothing.
+    /// Finds a node by id. Returns `None` for the all-zero id, which is a placeholder for nodes
+    /// that run no agent.
+    ///
     /// A linear scan is fast enough, because most registrations change nothing and skip this
     /// lookup.
     fn by_id(&self, id: NodeId) -> Option<(&Key, &NodeEntry)> {

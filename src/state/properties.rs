@@ -129,8 +129,8 @@ fn set_autopilot(min_quorum: u64) -> Command {
     Command::SetAutopilot { config, cas: None }
 }
 
-/// A sequence of commands. After a command whose flag is true, the test prunes the tombstones with
-/// a limit of two.
+/// Generates a sequence of `(command, prune)` pairs. If `prune` is true, the test prunes the
+/// records of deleted keys after that command, using a limit of two records.
 fn any_history() -> impl Strategy<Value = Vec<(Command, bool)>> {
     prop::collection::vec((any_command(), prop::bool::weighted(0.2)), 1..40)
 }
@@ -323,7 +323,8 @@ proptest! {
     }
 }
 
-/// A reference model of the key-value store: a plain map from key to value and version.
+/// Applies `command` to a simple model of the key-value store. The model maps each key to its value
+/// and modify index.
 fn apply_to_model(
     model: &mut BTreeMap<String, (Bytes, u64)>,
     index: u64,

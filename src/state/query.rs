@@ -27,7 +27,8 @@ pub enum Query {
     KvKeys {
         /// The prefix; empty means all.
         prefix: String,
-        /// Cut each name after the first separator that follows the prefix, and drop duplicates.
+        /// Collapses keys like a directory listing. With prefix `a/` and separator `/`, the keys
+        /// `a/b/c` and `a/b/d` yield the single name `a/b/`.
         separator: Option<String>,
     },
     /// The nodes of the catalogue.
@@ -77,8 +78,8 @@ pub enum Query {
     },
     /// The most recent user events.
     Events,
-    /// Returns the same as `Services` with an empty `node_meta`. But the result's index advances
-    /// only when service registrations change, not when their health does.
+    /// Lists all services, like `Services` without a filter. The difference is that a blocking
+    /// query wakes only when a registration changes, and ignores changes in health.
     ServiceNames,
     /// Evaluates a transaction and discards its writes.
     Txn(Vec<TxnOp>),
@@ -90,7 +91,7 @@ pub enum Query {
 pub enum ChecksOf {
     /// The checks of a node and its services.
     Node(String),
-    /// The checks of all instances of a service, without those of their nodes.
+    /// The checks of every instance of this service. Node-level checks are excluded.
     Service(String),
     /// The checks in this state; `None` for all checks.
     State(Option<Health>),
@@ -138,7 +139,8 @@ pub enum Answer {
     Sessions(Vec<SessionEntry>),
     /// The result of `Coordinates`, sorted by node.
     Coordinates(Vec<(String, Coordinate)>),
-    /// The result of `Events`, with their raft indexes, the oldest first.
+    /// The result of `Events`. Each event is paired with its raft index, and the oldest comes
+    /// first.
     Events(Vec<(u64, UserEvent)>),
     /// The result of `Txn`.
     Txn(Applied),

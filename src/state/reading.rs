@@ -24,7 +24,7 @@ impl State {
         self.nodes.get(name).is_some()
     }
 
-    /// The state of a check of a node.
+    /// Returns the health status of `check` on `node`, if that check exists.
     pub(crate) fn health(&self, node: &str, check: &str) -> Option<Health> {
         self.tables.catalog.health(&lower(node), check)
     }
@@ -214,8 +214,8 @@ impl State {
 }
 
 impl From<NodeEntry> for CatalogNode {
-    /// Converts a node that has no stored tagged addresses or locality. Its address is also used
-    /// for the LAN and WAN tagged addresses, as a Consul agent does by default.
+    /// Converts a `NodeEntry`, which has no tagged addresses or locality. The LAN and WAN tags all
+    /// get the node's main address, as they do by default in Consul.
     fn from(entry: NodeEntry) -> Self {
         let record = entry.record;
         let names = if record.address.is_ipv4() {

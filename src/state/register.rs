@@ -9,7 +9,8 @@ use super::key::Key;
 use super::{Applied, NodeInfo, NodeRecord, Registration, State};
 use crate::types::{Check, Health, NodeId, SessionId};
 
-/// The id of the check in which the leader records whether a node is alive according to gossip.
+/// The id of the built-in check that shows whether gossip considers a node alive. The leader
+/// updates this check.
 pub const SERF_HEALTH: &str = "serfHealth";
 
 /// The placeholder for `NodeRecord::address` when a node is registered with a host name instead of
@@ -59,7 +60,7 @@ impl State {
         Ok(())
     }
 
-    /// Writes a node. Refuses to give a healthy node's name to a node with a different id.
+    /// Writes a node. Fails if the name already belongs to a healthy node with a different id.
     pub(super) fn set_node(
         &mut self,
         index: u64,
@@ -191,7 +192,7 @@ impl State {
         }
     }
 
-    /// Ends the sessions of a node that rely on a check.
+    /// Ends every session on `node` that depends on `check`.
     fn end_dependent(&mut self, index: u64, node: &Key, check: &str, changes: &mut Changes) {
         let sessions = self.tables.sessions.of_node(node).into_iter();
         let relies = |ids: &[String]| ids.iter().any(|id| id.eq_ignore_ascii_case(check));

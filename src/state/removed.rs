@@ -1,9 +1,9 @@
 //! The servers that an operator removed permanently, by raft id. They cannot rejoin with their old
 //! data directory.
 //!
-//! Each data directory has its own raft id, so a server that returns with an empty one counts as a
-//! new server. The list is limited by count, which is deterministic across servers; the oldest
-//! removal is dropped first.
+//! The raft id belongs to the data directory. A server that returns with an empty directory
+//! therefore counts as a new server. When the list is full, the oldest entry is dropped. A size
+//! limit is deterministic, so all servers drop the same entries.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Exports the state as a backup, and restores the state from a backup.
 //!
-//! An export can exceed the size limit of a log entry. So a restore writes it to the log in chunks,
-//! which are invisible to queries, and a final entry replaces the state.
+//! A backup can be too large for one log entry, so a restore writes it to the log in chunks.
+//! Queries see none of the new data until a final log entry replaces the state.
 //!
 //! An export may contain indexes higher than this cluster's raft index. Clients rely on indexes
 //! never decreasing, so after such a restore the state adds a fixed offset to every raft index.
@@ -16,8 +16,8 @@ use super::{Answer, Applied, Autopilot, Changes, Query, SessionsOf, State, Table
 /// The magic bytes at the start of a backup of the state. The digit is the format version.
 const MAGIC: &[u8] = b"QRSTATE1";
 
-/// Maximum size of a backup of the state, in bytes. Equal to the limit for a snapshot that raft
-/// sends to a peer.
+/// Maximum size of a backup, in bytes. The same limit applies to the snapshots that raft sends to
+/// peers.
 pub(crate) const EXPORT_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum index accepted in a backup, so that writes after a restore cannot overflow the index.
@@ -49,8 +49,8 @@ pub(crate) enum ExportError {
     Invalid(String),
 }
 
-/// Bookkeeping for restores from backups: the chunks of a backup that is being uploaded, and what
-/// is needed to keep query indexes from decreasing after a restore.
+/// Tracks restores from backups. `upload` collects the chunks of a backup while they arrive. The
+/// other fields keep the indexes that clients see from decreasing after a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Restores {
     upload: Option<Arc<Upload>>,
@@ -88,7 +88,7 @@ impl State {
         Ok(state)
     }
 
-    /// The highest index among the tables that a restore replaces.
+    /// Returns the index of the latest change to any data that restoring a backup would replace.
     pub(crate) fn last_index(&self) -> u64 {
         let tables = [
             Query::Instances { service: None },
@@ -106,9 +106,11 @@ impl State {
         raft_index.saturating_add(self.tables.restores.offset)
     }
 
-    /// The minimum index to report for a query. A restore may change any result, so this is
-    /// normally the index of the last restore. A read of an existing key is exempt: it must report
-    /// the key's own modify index, which clients pass to `cas`.
+    /// Returns the lowest index that `query` may report.
+    ///
+    /// Restoring a backup can change any result, so queries report at least the index of the last
+    /// restore. The exception is a read of an existing key. It must report the key's own modify
+    /// index, because clients use that index for compare-and-set.
     pub(super) fn index_floor(&self, query: &Query) -> u64 {
         match (self.tables.restores.index, query) {
             (0, _) => 1,
@@ -151,14 +153,16 @@ impl State {
         Applied::Done
     }
 
-    /// Prepares this imported state to replace `old` at index `at`.
+    /// Adjusts a state loaded from a backup so that it can replace the live state `old` at index
+    /// `at`.
     fn prepare_to_replace(mut self, old: &Self, at: u64) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
         for key in self.kv.keys("", None) {
             let query = Query::Key { key: key.clone() };
             let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
-            // If the restore changes a key without raising its modify index, blocking queries would
-            // miss the change. So give such a key a new index; all others keep the backup's.
+            // A blocking query notices a change only if the key's modify index increases. So assign
+            // a new index to a key that differs in the backup but has no higher index there. Other
+            // keys keep their index from the backup.
             if after.0 <= before.0 && after != before {
                 self.kv.touch(index, &key);
             }

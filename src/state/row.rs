@@ -1,8 +1,10 @@
 //! A key with its value and indexes, packed into one allocation.
 //!
-//! The leaves of the persistent B-tree are often half empty, and each write copies a leaf. To keep
-//! leaves small, a row is a single pointer. The drawback is that inner nodes use whole rows as
-//! separator keys, so one outdated row per leaf can stay in memory after its key is overwritten.
+//! Rows live in a copy-on-write B-tree. Its leaves are often half empty, and every write copies a
+//! leaf. A row is therefore a single pointer, which keeps the leaves small.
+//!
+//! The drawback is that the tree's inner nodes use whole rows as separator keys. An inner node can
+//! keep a row alive after its key is overwritten, which costs up to one stale row per leaf.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -49,8 +51,8 @@ impl<V: AsRef<[u8]>> Content<V> {
     }
 }
 
-// The `unwrap_or_default` calls in this block never fall back: encoding into a vector cannot fail,
-// and neither can decoding what `new` encoded.
+// The `unwrap_or_default` calls below never see an error. Encoding into a `Vec` cannot fail, and
+// the only bytes decoded are those that `new` encoded.
 impl Row {
     pub(super) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
         /// Maximum encoding overhead: five varints (two lengths, flags and two indexes) of up to
@@ -124,7 +126,8 @@ impl PartialEq for Row {
 
 impl Eq for Row {}
 
-/// All rows. Compared and serialised as a map from keys to their contents.
+/// All entries of the key-value store. Although this is a set, equality and serialisation treat it
+/// as a map from key to content.
 #[derive(Debug, Clone, Default, Eq)]
 pub(super) struct Rows(pub(super) OrdSet<Row>);
 

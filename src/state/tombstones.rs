@@ -1,8 +1,9 @@
-//! Tombstones of deleted keys, so that a prefix's index grows when a key under it is deleted.
+//! Remembers deleted keys as tombstones. A query for a key prefix reports the raft index of the
+//! last change under that prefix. Tombstones let that index reflect deletes too.
 //!
-//! Consul drops tombstones after 15 minutes, and the prefix's index then decreases. Here they are
-//! limited by count, which is deterministic across servers. The highest index among the dropped
-//! tombstones becomes a lower bound for the index of every prefix.
+//! Consul drops a tombstone after 15 minutes, which can make the reported index decrease. This
+//! module limits the number of tombstones instead, so all servers drop the same ones. It remembers
+//! the highest index that it dropped, and no prefix reports a lower index.
 
 use std::ops::Bound;
 
@@ -11,12 +12,13 @@ use serde::{Deserialize, Serialize};
 
 use super::key::Key;
 
-/// Maximum number of tombstones; under a megabyte with typical keys. Pruning raises the query index
-/// even of prefixes that did not change. To keep that rare, half of the tombstones are pruned at
-/// once.
+/// Maximum number of deleted keys to remember. With typical keys, they take under a megabyte.
+///
+/// Pruning can raise the index that a prefix query reports, even if its keys did not change. To
+/// make pruning rare, half of the tombstones are dropped at once.
 pub(super) const TOMBSTONES_MAX: usize = 8_192;
 
-/// Raft indexes of deletes, by the key or the prefix that was deleted.
+/// Maps each deleted key or prefix to the raft index of its deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Tombstones {
     #[serde(with = "super::map")]
@@ -31,9 +33,11 @@ impl Tombstones {
         self.by_key.insert(Key::from(key), index);
     }
 
-    /// Records that a whole prefix was deleted, replacing the tombstones under it. After deleting
-    /// `a/`, for example, `a/b/` has neither keys nor tombstones, so a query for it reports the
-    /// whole table's index, as in Consul.
+    /// Records that all keys under `prefix` were deleted. A single tombstone for `prefix` replaces
+    /// the tombstones under it.
+    ///
+    /// For example, deleting `a/` leaves no trace of `a/b/`. A query for `a/b/` then reports the
+    /// index of the last change to any key, as in Consul.
     pub(super) fn record_tree(&mut self, index: u64, prefix: &str) {
         let below: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         for key in below {
@@ -42,14 +46,14 @@ impl Tombstones {
         self.by_key.insert(Key::from(prefix), index);
     }
 
-    /// The highest index among the remaining tombstones under the prefix; 0 if there are none.
+    /// Returns the raft index of the latest recorded delete under `prefix`, or 0 if there is none.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         let indexes = self.below(prefix).map(|(_, index)| *index);
         indexes.max().unwrap_or(0)
     }
 
-    /// The highest raft index among the pruned tombstones, or 0 if none were pruned. Prefix queries
-    /// report at least this index, so that pruning never lowers theirs.
+    /// Returns the highest raft index of any pruned tombstone, or 0 if none were pruned. Prefix
+    /// queries use this as a lower bound, so that pruning never makes their index decrease.
     pub(super) const fn forgotten(&self) -> u64 {
         self.forgotten
     }

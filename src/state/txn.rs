@@ -100,7 +100,8 @@ pub enum TxnVerb {
 /// The result of a transaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnDone {
-    /// The operations' results, in order; some operations have none. Empty if any failed.
+    /// The results of the operations, in order. Not every operation produces a result. The list is
+    /// empty if any operation failed.
     pub results: Vec<TxnResult>,
     /// The zero-based position and error message of each failed operation. If there are any errors,
     /// the transaction was rolled back.
@@ -250,7 +251,8 @@ impl State {
         }
     }
 
-    /// The key's entry after a write, without the value, which the client already has.
+    /// Builds the result of a write to `key`. It omits the value, because the client already has
+    /// it.
     fn without_value(&self, key: &str) -> Vec<TxnResult> {
         let entry = self.kv.get(key).map(|mut entry| {
             entry.value = Bytes::new();
@@ -418,7 +420,8 @@ impl State {
     }
 }
 
-/// Converts a write's result to a `Result`. `mismatch` supplies the message for a failed condition.
+/// Returns an error if a write did not take effect. If the cause is an unmet condition, such as
+/// `cas`, calls `mismatch` for the error message.
 fn require_applied(applied: &Applied, mismatch: impl FnOnce() -> String) -> Result<(), String> {
     match applied {
         Applied::Mismatch => Err(mismatch()),

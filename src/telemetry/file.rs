@@ -99,7 +99,8 @@ impl LogFile {
         self.remove_old()
     }
 
-    /// The prefix and suffix around the timestamp in a rotated file's name.
+    /// Returns the text before and after the timestamp in a rotated file's name. For `consul.log`,
+    /// these are `consul-` and `.log`.
     fn name_parts(&self) -> (String, String) {
         let prefix = self.path.file_stem().unwrap_or_default();
         let suffix = match self.path.extension() {

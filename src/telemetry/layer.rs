@@ -15,7 +15,8 @@ use tracing_subscriber::registry::{LookupSpan, Scope};
 
 use super::line::{Fields, Format, Line};
 
-/// Writes one line per event, with the fields of the spans it happened in.
+/// A `tracing` layer that writes each event as one log line. The line includes the fields of the
+/// enclosing spans.
 #[derive(Debug)]
 pub(super) struct Lines<W> {
     format: Format,
@@ -61,7 +62,7 @@ where
     }
 }
 
-/// The line for an event, with the fields of its spans.
+/// Builds the log line for `event`, including the fields of the enclosing spans.
 pub(super) fn line_of<S>(event: &Event<'_>, ctx: &Context<'_, S>) -> Line<'static>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,

@@ -20,8 +20,10 @@
 //! | `term` | raft term |
 //! | `index` | raft log index |
 //! | `reason` | a stable reason code, such as `waiting-for-servers` |
-//! | `detail` | a one-line explanation of `reason` | | `wait_ms`, `elapsed_ms` | an upcoming delay;
-//! elapsed time | | `error` | an error, formatted with `Display` |
+//! | `detail` | a one-line explanation of `reason` |
+//! | `wait_ms` | an upcoming delay |
+//! | `elapsed_ms` | elapsed time |
+//! | `error` | an error, formatted with `Display` |
 //!
 //! Messages that reuse Consul's wording also use Consul's field names.
 
@@ -118,9 +120,11 @@ where
     (Registry::default().with(lines), Dial(handle))
 }
 
-/// Builds the log filter. Dependencies are limited to warnings and errors, because their lower
-/// levels describe internals. openraft is limited to errors: it warns at every heartbeat to a dead
-/// peer, and the agent already logs dead peers itself.
+/// Builds the log filter for `level`.
+///
+/// Dependencies may log only warnings and errors, because their other messages describe internals.
+/// `openraft` may log only errors. It would otherwise log a warning for every heartbeat sent to a
+/// dead peer, and the agent already reports dead peers.
 fn targets_for(level: Level) -> Targets {
     Targets::new()
         .with_default(level.max(Level::Warn).filter())

@@ -1,7 +1,8 @@
-//! Streams the log to readers of `/v1/agent/monitor`, each with its own level and format.
+//! Streams the log to HTTP clients of `/v1/agent/monitor`. Each client chooses its own level and
+//! format.
 //!
-//! A slow reader never blocks the agent: its lines are dropped and it receives a warning. Without
-//! readers, events below the configured log level stay disabled and cost nothing.
+//! A slow client never blocks the agent. The client misses lines and gets a warning instead. While
+//! no client is connected, events below the configured log level are disabled and cost nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -27,8 +28,8 @@ const READERS_MAX: usize = 32;
 
 /// The clients that are streaming the log. The list is global, because the process has one log.
 static READERS: Mutex<Vec<Reader>> = Mutex::new(Vec::new());
-/// A callback that sets which log events are captured for `/v1/agent/monitor`. Lock this mutex
-/// before `READERS`, and never while logging.
+/// A callback that changes which log events reach `/v1/agent/monitor`. If you also need the
+/// `READERS` lock, take this lock first. Never take this lock while handling a log event.
 static FILTER: OnceLock<Mutex<SetFilter>> = OnceLock::new();
 
 type SetFilter = Box<dyn Fn(Targets) + Send>;

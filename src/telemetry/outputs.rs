@@ -27,7 +27,8 @@ pub struct LogFileError {
 }
 
 impl Outputs {
-    /// Adds a log file as an output. Removes the rotated files that `rotation` does not keep.
+    /// Adds a log file as an output. If there are more old log files than `rotation` allows,
+    /// deletes the oldest.
     ///
     /// # Errors
     /// The file cannot be opened.

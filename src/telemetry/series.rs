@@ -1,7 +1,7 @@
 //! Process-wide counters and timers for the metrics endpoints.
 //!
-//! A series has totals since the start, and statistics for intervals of ten seconds, as in Consul.
-//! Recording allocates nothing and needs no task.
+//! Each metric keeps a running total since startup. As in Consul, it also keeps statistics for
+//! ten-second intervals. Recording a sample does not allocate, and there is no background task.
 
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -134,7 +134,8 @@ impl Values {
     };
 
     fn advance(&mut self, interval: u64) {
-        // Move `current` to `previous` once per elapsed interval. After two moves both are empty.
+        // Start a new summary for each interval that has passed. Two steps are enough, because they
+        // leave both `current` and `previous` empty.
         for _ in (self.interval..interval).take(2) {
             self.previous = std::mem::replace(&mut self.current, Summary::EMPTY);
         }
@@ -154,8 +155,8 @@ impl Values {
         (now.min, now.max) = (now.min.min(value), now.max.max(value));
     }
 
-    /// The statistics of the last complete metrics interval. Just after startup, when none is
-    /// complete, uses the running interval. `None` if the chosen interval has no samples.
+    /// Returns the statistics of the last complete ten-second interval, or `None` if it has no
+    /// samples. Until the first interval ends, returns the statistics collected so far.
     pub(crate) fn last_interval(&self) -> Option<Summary> {
         let summary = match self.interval {
             0 => self.current,
@@ -164,8 +165,8 @@ impl Values {
         (summary.count > 0).then_some(summary)
     }
 
-    /// A percentile of the most recent samples in the current and previous intervals; NaN if there
-    /// are none.
+    /// Returns a percentile of the samples from the current and previous ten-second intervals. Only
+    /// the newest `LATEST` samples count. Returns NaN if there are no samples.
     pub(crate) fn percentile(&self, percent: usize) -> f64 {
         let recent = self.current.count.saturating_add(self.previous.count);
         let (newer, older) = self.latest.split_at(self.total_count % LATEST);

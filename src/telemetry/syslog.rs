@@ -1,7 +1,7 @@
 //! Sends log lines to the local syslog socket in RFC 3164 format.
 //!
-//! The timestamp is omitted, because the daemon adds one. Sending never blocks, and a missing
-//! daemon is not reported, because the log also goes to standard output.
+//! Messages carry no timestamp, because the syslog daemon adds its own. Sending never blocks. If no
+//! daemon is running, messages are dropped silently, since the log also goes to standard output.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -109,8 +109,8 @@ impl Syslog {
         }
     }
 
-    /// Formats a log line as a syslog message. Strips the time and level from a line in text
-    /// format, because syslog adds its own.
+    /// Formats a log line as a syslog message. Syslog records the time and level itself, so they
+    /// are stripped from lines in the text format.
     fn message(&self, level: Level, line: &str) -> String {
         let severity = match level {
             Level::Error => 3,

@@ -41,7 +41,8 @@ fn write_seconds(out: &mut impl Write, since: Duration) -> fmt::Result {
     )
 }
 
-/// Milliseconds since 1970 as RFC 3339 in UTC, with milliseconds.
+/// Formats a Unix time in milliseconds as an RFC 3339 timestamp in UTC, such as
+/// `1970-01-01T00:00:01.500Z`.
 pub fn rfc3339(since_ms: u64) -> String {
     let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(since_ms));
     let mut out = String::new();
@@ -54,11 +55,12 @@ pub fn rfc3339(since_ms: u64) -> String {
     out
 }
 
-/// Year, month and day of a count of days since 1970-01-01, in the proleptic Gregorian calendar.
+/// Converts a number of days since 1970-01-01 to `(year, month, day)` in the proleptic Gregorian
+/// calendar.
 ///
-/// H. Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`: years are counted
-/// from March, so that the leap day is the last day of a year, and in eras of 400 years, which
-/// all have 146,097 days.
+/// This is `civil_from_days` from H. Hinnant, "chrono-Compatible Low-Level Date Algorithms". It
+/// starts each year in March, so that the leap day comes last. It groups years into eras of 400,
+/// because every such era has 146,097 days.
 const fn date(days: u64) -> (u64, u64, u64) {
     // Add the days from 0000-03-01 to 1970-01-01.
     let days = days.saturating_add(719_468);
@@ -66,7 +68,8 @@ const fn date(days: u64) -> (u64, u64, u64) {
     let leap_days = day_of_era / 1_460 + day_of_era / 146_096 - day_of_era / 36_524;
     let year_of_era = (day_of_era - leap_days) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    // Counted from March, every five months have 153 days.
+    // Starting in March, month lengths repeat in groups of five (31, 30, 31, 30, 31), which add up
+    // to 153 days.
     let month_from_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
     let (month, carry) = if month_from_march < 10 {

@@ -30,7 +30,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Reads the files, and returns the configuration for rustls.
+    /// Builds a rustls client configuration from the configured certificate and key files.
     ///
     /// # Errors
     /// The first file that cannot be used, or an invalid server name.
@@ -87,7 +87,7 @@ impl Caller {
     }
 }
 
-/// Loads the operating system's CAs, skipping the few that the strict parser rejects.
+/// Loads the operating system's CA certificates. Skips any that rustls cannot parse.
 fn system_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -1,5 +1,5 @@
-//! Errors about TLS files, each one line with the path and a remedy. They never contain key
-//! material.
+//! Errors about certificate and key files. Each message is one line that names the file and
+//! suggests a fix. Messages never contain key material.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Recent TLS faults, for the log and for explaining why the agent is not ready.
+//! Logs and remembers recent TLS failures. The agent uses them to explain why it is not ready.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -32,8 +32,8 @@ pub(super) struct RecentFailures {
     log: Mutex<LogLimiter<LogKey>>,
 }
 
-/// The key by which log lines about TLS failures are rate-limited: the peer's IP address, whether
-/// the connection was incoming, and the failure.
+/// Identifies repeats of a TLS failure, so that their log lines can be rate-limited. The fields are
+/// `(peer IP, is incoming, failure)`.
 type LogKey = (IpAddr, bool, Fault);
 
 impl RecentFailures {
@@ -70,7 +70,7 @@ impl RecentFailures {
         );
     }
 
-    /// Clears the fault of outgoing connections to this address.
+    /// Forgets any TLS failure that was recorded while connecting to `addr`.
     pub(super) fn clear_outgoing(&self, addr: SocketAddr) {
         lock(&self.kept).retain(|one| one.is_caller || one.addr != addr);
     }
@@ -82,8 +82,9 @@ impl RecentFailures {
     }
 }
 
-/// Whether the recorded failure `one` has this peer and direction. Incoming connections are
-/// compared by IP only, because their source port changes.
+/// Returns whether a recorded failure matches the peer `addr` and the direction of the connection.
+/// `is_caller` is true for incoming connections. Those are matched by IP address alone, because
+/// their source port varies.
 fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
     let is_same_peer = if is_caller {
         one.addr.ip() == addr.ip()

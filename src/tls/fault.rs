@@ -7,7 +7,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// The code that identifies a TLS failure in logs and at the start of an RPC rejection.
+/// The error code for TLS failures. When an agent rejects an RPC because of TLS, its message starts
+/// with this code.
 const CODE: &str = "tls-mismatch";
 
 /// Why a connection failed because of TLS.
@@ -44,8 +45,8 @@ pub enum Fault {
     /// The other agent rejected our certificate.
     #[error("it rejected this agent's certificate: {0}")]
     Ours(String),
-    /// The peer acted as a Raft server, but its certificate is not valid for the name that servers
-    /// must have.
+    /// The peer acted as a Raft server without a certificate for `server.<datacenter>.consul`. The
+    /// field holds the required name.
     #[error(
         "a server must present a certificate for {0}, but this certificate is for another name; \
          create one with `quorate tls cert create -server`"
@@ -63,7 +64,8 @@ impl Fault {
         inner.downcast_ref::<Error>().map(Self::of)
     }
 
-    /// Parses an RPC rejection written by [`Self::as_refusal`]; `None` if it is unrelated to TLS.
+    /// Extracts the TLS failure from the message with which a peer rejected an RPC. This reads the
+    /// format of [`Self::as_refusal`]. Returns `None` if the rejection was unrelated to TLS.
     pub fn of_refusal(reason: &str) -> Option<Self> {
         let message = reason.strip_prefix(CODE)?.trim_start_matches(": ");
         Some(Self::Ours(message.to_owned()))
@@ -105,7 +107,8 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::CertificateRequired => {
             "a certificate is required; set cert_file and key_file in this agent's tls block"
         }
-        // The peer sends `DecryptError` if it trusts a CA with our CA's name but another key.
+        // `DecryptError` also means an untrusted CA. The peer sends it if its CA and ours have the
+        // same name but different keys.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it is signed by a CA that the other agent does not trust"
         }
@@ -156,8 +159,8 @@ fn certificate(why: &CertificateError) -> String {
     }
 }
 
-/// Lists only the first few names of a certificate, because an untrusted peer may present
-/// thousands.
+/// Formats a certificate's names for an error message. Shows only the first few, because an
+/// untrusted peer may present thousands.
 fn names(presented: &[String]) -> String {
     const SHOWN: usize = 4;
     if presented.is_empty() {

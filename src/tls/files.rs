@@ -65,7 +65,8 @@ pub(super) fn certificates(
     }
 }
 
-/// The files of a directory, sorted by name, or just `path` if it is not a directory.
+/// Returns the files in the directory `path`, sorted by name. If `path` is not a directory, returns
+/// `path` itself.
 fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -85,7 +86,7 @@ fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
     Ok(files)
 }
 
-/// The setting that names the certificates of a CA.
+/// The setting name to show in errors about CA certificates.
 const CA: What = "ca_file";
 
 /// Reads the trusted certificates from a file, or from all files in a directory.

@@ -1,7 +1,7 @@
 //! Creates a CA and certificates signed by it, for the `tls` command.
 //!
-//! Keys are ECDSA P-256, as Consul's are. A new certificate is verified against the CA, as an agent
-//! would verify it, before it is returned.
+//! Keys are ECDSA P-256, as in Consul. Before returning a new certificate, this module verifies it
+//! against the CA in the same way that an agent would.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -47,7 +47,8 @@ pub struct Ca {
     pub common_name: String,
     /// How long the CA is valid, in days.
     pub days: u32,
-    /// Name constraints: the domains that its certificates must be under. Empty allows any.
+    /// Restricts the CA to names under these domains, using X.509 name constraints. An empty list
+    /// allows all names.
     pub domains: Vec<String>,
 }
 
@@ -175,9 +176,11 @@ fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
     Ok(params)
 }
 
-/// Reads a key in PKCS 8, or a P-256 key in SEC 1, which is what Consul's `tls ca create` writes.
+/// Parses a private key in PKCS 8 format. Also accepts a P-256 key in SEC 1 format, because
+/// Consul's `tls ca create` writes such keys.
 fn signing_key(pem: &str) -> Option<KeyPair> {
-    /// The PKCS 8 header (version, algorithm and curve) that wraps a 121-byte SEC 1 P-256 key.
+    /// Prepending this header to a 121-byte P-256 key converts the key from SEC 1 to PKCS 8. The
+    /// header encodes the version, algorithm and curve.
     const P256: &[u8] = b"\x30\x81\x93\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
                           \x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x04\x79";
     match PrivateSec1KeyDer::from_pem_slice(pem.as_bytes()) {

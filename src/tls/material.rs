@@ -34,7 +34,8 @@ pub(super) struct Material {
     pub(super) client: Option<Arc<ClientConfig>>,
     /// The name that a server's certificate must be valid for.
     pub(super) server_name: Option<ServerName<'static>>,
-    /// Whether a connecting peer needs a certificate for `server_name` to act as a Raft server.
+    /// If true, a peer that connects to this agent may act as a Raft server only if its certificate
+    /// is valid for `server_name`.
     pub(super) verifies_peer_name: bool,
 }
 

@@ -1,11 +1,11 @@
-//! TLS between agents and for the API: loads, reloads and creates certificates and keys. [`Caller`]
-//! configures clients of an API or a service.
+//! Loads, reloads and creates the certificates and keys that secure the API and the connections
+//! between agents. [`Caller`] holds the TLS settings for connecting to an API or a service.
 //!
-//! Connections are opened by `rpc`, and the settings, which have Consul's names, come from
-//! `config`. The only cryptography provider is ring.
+//! The `rpc` module opens the connections. The `config` module supplies the settings, which have
+//! the same names as in Consul. All cryptography comes from the `ring` crate.
 //!
-//! Certificates are checked for the name `server.<datacenter>.consul`, never for an address,
-//! because addresses change. That name authorizes an agent to act as a server.
+//! A certificate for the name `server.<datacenter>.consul` authorizes an agent to act as a server.
+//! Agents check for that name rather than for the peer's address, because addresses change.
 //!
 //! Sessions are never resumed: connections are few and long-lived, and a resumed session would skip
 //! verification against reloaded certificates.
@@ -53,7 +53,7 @@ impl Default for Tls {
 }
 
 impl Tls {
-    /// Reads the files that the settings name.
+    /// Loads the certificate and key files given in `settings`.
     ///
     /// # Errors
     /// The first file that cannot be used, with its path and what to do.
@@ -97,18 +97,20 @@ impl Tls {
         self.material.load().client.is_some()
     }
 
-    /// Remembers a TLS failure so that the agent can explain why it is not ready, and logs it with
-    /// a rate limit. `is_caller` is true if the peer opened the connection.
+    /// Records a TLS failure, which the agent can later use to explain why it is not ready. Also
+    /// logs the failure, subject to a rate limit. `is_caller` is true if the peer opened the
+    /// connection.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
         self.failures.record(addr, is_caller, fault);
     }
 
-    /// Forgets the TLS failure of outgoing connections to `addr`, after a request to it succeeded.
+    /// Forgets any TLS failure that was recorded while connecting to `addr`. Call this after a
+    /// request to `addr` succeeds.
     pub fn well(&self, addr: SocketAddr) {
         self.failures.clear_outgoing(addr);
     }
 
-    /// The TLS failures with peers that are no older than `within`, newest first.
+    /// Returns the recent TLS failures, newest first. Failures older than `within` are left out.
     pub fn troubles(&self, within: Duration) -> Vec<Trouble> {
         self.failures.within(within)
     }

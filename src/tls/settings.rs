@@ -24,7 +24,8 @@ impl MinVersion {
     }
 }
 
-/// The settings of `tls.internal_rpc`, falling back to `tls.defaults`.
+/// The TLS settings for either RPC between agents or the HTTPS API. Values that are not configured
+/// for that protocol come from `tls.defaults`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     /// The trusted CA certificates.

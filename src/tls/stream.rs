@@ -24,8 +24,8 @@ const ALERT: [u8; 7] = [ALERT_FIRST_BYTE, 3, 3, 0, 2, 2, 40];
 /// How long a rejected connection stays open, so that the peer can read why it was rejected. Allows
 /// for a few intercontinental round trips.
 const LINGER: Duration = Duration::from_secs(1);
-/// Maximum number of bytes drained from a rejected peer before closing. Larger than any handshake,
-/// including certificates.
+/// Maximum number of bytes to read and discard before closing a rejected connection. This is enough
+/// for any handshake, including its certificates.
 const LINGER_BYTES: u64 = 64 << 10;
 
 /// An accepted, encrypted connection.
@@ -33,8 +33,8 @@ const LINGER_BYTES: u64 = 64 << 10;
 pub struct Accepted {
     /// The stream for application data.
     pub stream: Stream,
-    /// Whether the peer may act as a Raft server: its certificate is valid for
-    /// `server.<datacenter>.consul`, or that name is not required.
+    /// Whether the peer may act as a Raft server. This is true if its certificate is valid for
+    /// `server.<datacenter>.consul`, or if this agent does not check the name.
     pub may_be_server: bool,
 }
 
@@ -54,8 +54,8 @@ impl Tls {
         Ok(Box::new(encrypted))
     }
 
-    /// Starts TLS on an accepted stream whose first byte, [`TLS_FIRST_BYTE`], was read. Sets no
-    /// timeout.
+    /// Performs the TLS handshake on an incoming connection. The caller must already have consumed
+    /// [`TLS_FIRST_BYTE`] from the stream. The handshake has no timeout.
     ///
     /// # Errors
     /// The handshake failed. The peer has been sent the reason and given time to read it.
@@ -83,7 +83,7 @@ impl Tls {
         }
     }
 
-    /// The name that a server's certificate must be valid for, for use in error messages.
+    /// Returns the name expected in server certificates, so that error messages can show it.
     pub fn server_name(&self) -> String {
         let material = self.material.load();
         let name = material.server_name.as_ref();

@@ -11,7 +11,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Which server certificates to accept. The handshake's signature is checked in every case.
+/// Selects which server certificates to accept. Every variant still verifies the handshake
+/// signature, which proves that the server holds the certificate's key.
 #[derive(Debug)]
 pub(super) enum Verifier {
     /// Any certificate, because the user turned verification off.
@@ -19,8 +20,9 @@ pub(super) enum Verifier {
     /// A valid certificate signed by one of these CAs, whatever its name. This is Consul's
     /// `verify_outgoing` without `verify_server_hostname`.
     AnyName(Arc<RootCertStore>),
-    /// A certificate that is signed by a trusted CA or is itself in `listed`. Many agents use a
-    /// self-signed certificate, which clients pass as their CA file.
+    /// Accepts a certificate that a trusted CA signed, or that exactly matches an entry of
+    /// `listed`. The exact match supports a common setup: the agent has a self-signed certificate,
+    /// and clients use that certificate as their CA file.
     SignedOrListed {
         chain: Arc<WebPkiServerVerifier>,
         listed: Vec<CertificateDer<'static>>,
@@ -50,8 +52,9 @@ impl ServerCertVerifier for Verifier {
                 let verdict =
                     chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
                 let is_listed = listed.iter().any(|one| one.as_ref() == end_entity.as_ref());
-                // A listed certificate may have a wrong issuer or CA flag, but must not be expired.
-                // webpki checks the dates first, so those other errors cannot hide an expiry.
+                // A certificate in `listed` is trusted directly, so ignore errors such as a wrong
+                // issuer or CA flag. Still reject it if it has expired. webpki checks the dates
+                // first, so an ignored error cannot hide an expiry.
                 if !is_listed || verdict.as_ref().is_err_and(is_out_of_date) {
                     return verdict;
                 }

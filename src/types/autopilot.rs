@@ -10,10 +10,11 @@ pub struct AutopilotConfig {
     /// Take dead servers out of the raft configuration when they are replaced or not needed.
     /// Default true.
     pub cleanup_dead_servers: bool,
-    /// A server that the leader has not heard from for longer than this is unhealthy. Default 200
-    /// ms.
+    /// A server counts as unhealthy if the leader has not heard from it for longer than this.
+    /// Default 200 ms.
     pub last_contact_threshold: Duration,
-    /// A server that trails the leader by more log entries than this is unhealthy. Default 250.
+    /// A server counts as unhealthy if it is more than this many log entries behind the leader.
+    /// Default 250.
     pub max_trailing_logs: u64,
     /// Dead servers are not removed if that would leave fewer voters than this. Default 0.
     pub min_quorum: u64,

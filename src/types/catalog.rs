@@ -1,7 +1,8 @@
 //! Services and health checks as stored in the catalogue.
 //!
-//! Fields that are only stored and returned, such as a proxy's settings, are JSON strings, because
-//! postcard, the format of the raft log and of RPCs, cannot encode untyped values.
+//! Some fields, such as a proxy's settings, hold arbitrary JSON that the agent only stores and
+//! returns. These fields are strings. The raft log and RPCs use postcard, which cannot encode
+//! untyped values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,8 +33,8 @@ pub struct Service {
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
     /// The instance's weights in DNS SRV records.
     pub weights: Weights,
-    /// Whether the tags may be changed directly in the catalogue. If so, the instance's agent keeps
-    /// such changes instead of overwriting them with its own tags.
+    /// Allows this instance's tags to be edited directly in the catalogue. Normally the agent that
+    /// registered the instance would overwrite such edits with its own tags.
     pub enable_tag_override: bool,
     /// Settings of a proxy as JSON; empty if there are none.
     pub proxy: String,

@@ -17,8 +17,9 @@ impl PartialEq for Real {
 
 impl Eq for Real {}
 
-/// A node's position in the Vivaldi model, where distances estimate round-trip times in seconds.
-/// The height models the latency of the node's own network link.
+/// A node's position in the Vivaldi network model. The distance between two positions estimates the
+/// round-trip time between the nodes, in seconds. `height` represents the latency of the node's own
+/// network link.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coordinate {
     /// The position; eight dimensions in Consul.
@@ -42,8 +43,8 @@ impl Coordinate {
         }
     }
 
-    /// An upper bound, in seconds, on how much a round-trip estimate changes when a node moves from
-    /// this coordinate to `other`.
+    /// Measures how far a node has moved from this coordinate to `other`, in seconds. The move
+    /// changes no round-trip estimate by more than this amount.
     pub(crate) fn shift(&self, other: &Self) -> f64 {
         let offset = |it: &Self| it.height.0 + it.adjustment.0;
         self.euclidean_distance(other) + (offset(self) - offset(other)).abs()
@@ -54,8 +55,8 @@ impl Coordinate {
         differences.map(|it| it * it).sum::<f64>().sqrt()
     }
 
-    /// The estimated round-trip time to another node; `None` if the dimensions differ or the result
-    /// is not a valid duration.
+    /// Estimates the round-trip time to the node at `other`. Returns `None` if the coordinates have
+    /// different numbers of dimensions, or if the estimate is not a valid duration.
     pub fn distance(&self, other: &Self) -> Option<Duration> {
         if self.vec.len() != other.vec.len() {
             return None;

@@ -95,8 +95,8 @@ id! {
 }
 
 id! {
-    /// Identifies a raft node. Generated with a server's data directory and never reused, so a
-    /// wiped server is a new raft node and cannot vote twice under one id.
+    /// Identifies a server in raft. Each new data directory gets a fresh id. A server whose disk is
+    /// wiped forgets its votes, but it also changes its id, so no id can vote twice in a term.
     RaftId
 }
 

@@ -1,8 +1,9 @@
 //! Lenient parsing of the JSON objects in Consul API requests and configuration files.
 //!
-//! Field names ignore case and underscores: `ServiceID`, `serviceid` and `service_id` are one
-//! field. `null` counts as absent. Numbers and booleans may be strings, a single value may stand
-//! for a list of one, and a duration is a string such as `10s` or a count of nanoseconds.
+//! Field names ignore case and underscores, so `ServiceID`, `serviceid` and `service_id` are the
+//! same field. `null` counts as absent. Numbers and booleans may be quoted. Where a list is
+//! expected, `"a"` means `["a"]`. A duration is either a string such as `10s` or a number of
+//! nanoseconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,12 +24,13 @@ pub struct LooseError {
     pub found: &'static str,
 }
 
-/// A leniently parsed JSON object. Reading a field removes it, so unknown fields are left over.
+/// A JSON object whose fields are parsed leniently. Reading a field removes it from the object. Any
+/// fields that remain after parsing are therefore unknown.
 #[derive(Debug, Clone, Default)]
 pub struct Loose {
     fields: Map<String, Value>,
-    /// The prefix for field names in error messages: this object's path with a trailing dot, such
-    /// as `Check.`. Empty for the top-level object.
+    /// The path to this object, such as `Check.`, including the trailing dot. Error messages put it
+    /// before field names. It is empty for the top-level object.
     within: String,
 }
 
@@ -159,7 +161,8 @@ impl Loose {
         all.map_err(|value| wrong(&self.path(name), "a list of strings", &value))
     }
 
-    /// A map of strings. Its keys are user data and are kept exactly as written.
+    /// Removes the field `name` and parses it as a map of strings. Unlike field names, the map's
+    /// keys are user data, so their case and underscores are preserved.
     ///
     /// # Errors
     /// The field is not an object, or one of its values is a list or an object.
@@ -219,7 +222,7 @@ fn is_same(one: &str, other: &str) -> bool {
     one == other || plain(one) == plain(other)
 }
 
-/// Converts a scalar to a string. Returns a list or an object as the error.
+/// Converts a JSON scalar to a string. If `value` is a list or an object, hands it back in `Err`.
 fn text(value: Value) -> Result<String, Value> {
     match value {
         Value::String(text) => Ok(text),

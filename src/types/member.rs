@@ -16,8 +16,9 @@ pub struct Announcement {
     pub name: NodeName,
     /// The datacenter the member is in.
     pub datacenter: Datacenter,
-    /// The process's start time in milliseconds since the Unix epoch, always higher than in the
-    /// previous run. Orders announcements across restarts.
+    /// When the member's process started, in milliseconds since the Unix epoch. Every restart
+    /// raises this value, so announcements from the new process supersede those from the old
+    /// process.
     pub generation: u64,
     /// Counts the changes to the announcement since the member's process started.
     pub version: u64,
@@ -106,7 +107,8 @@ impl MemberStatus {
 /// A member as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// What the member last gossiped about itself, shared between copies of the member list.
+    /// The member's latest announcement about itself. Copies of the member list share this
+    /// allocation.
     pub says: Arc<Announcement>,
     /// The member's status.
     pub status: MemberStatus,

@@ -7,8 +7,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// A category of the reason codes that explain an agent's readiness. Each category is a section of
-/// the manual page "What the codes mean".
+/// A group of related reasons why an agent is or is not ready. The manual page "What the codes
+/// mean" has one section per group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
     /// Nothing is wrong, or the condition is transient.

@@ -2,11 +2,13 @@
 
 use std::io::{self, ErrorKind};
 
-/// How the messages of the "too many open files" errors, ENFILE and EMFILE, end. They are matched
-/// by text because they have no `ErrorKind`, and libraries that wrap them keep only the message.
+/// The message suffixes of the "too many open files" errors, `ENFILE` and `EMFILE`. These errors
+/// must be recognized by their text. They have no `ErrorKind`, and libraries that wrap them keep
+/// only the message.
 const TOO_MANY_OPEN: [&str; 2] = ["(os error 23)", "(os error 24)"];
 
-/// Advice for a failed disk write, to append to a message that names the file and the error.
+/// Returns advice on how to fix a failed disk write. The caller appends the advice to its own
+/// message, which should name the file and the error.
 #[must_use]
 pub fn remedy(error: &io::Error) -> &'static str {
     let message = error.to_string();

@@ -25,7 +25,8 @@ pub struct Session {
     pub ttl_text: String,
     /// Node-level checks that end the session when they are critical.
     pub node_checks: Vec<String>,
-    /// Service checks on the session's node that end the session when they are critical.
+    /// The ids of service checks on the session's node. The session ends if any of these checks
+    /// becomes critical.
     pub service_checks: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
-//! The rules that choose which readiness reason the agent reports. [`crate::why`] explains their
-//! order.
+//! Decides why the agent is or is not ready, by trying a list of rules in order. [`crate::why`]
+//! explains the order.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,8 +11,9 @@ use crate::types::Reason;
 /// `None` if the explanation does not apply.
 type Rule = fn(&Facts) -> Option<Said>;
 
-/// The ways in which a join source (a `retry_join` entry) can fail to find an agent, the most
-/// actionable first. If several sources fail, the earliest in this list is reported.
+/// The ways in which a `retry_join` entry can fail to find an agent. The failures that an operator
+/// can most readily act on come first. If several entries fail, the agent reports the failure that
+/// is listed first.
 const BY_PRIORITY: [Reason; 10] = [
     Reason::Misconfigured,
     Reason::Credentials,
@@ -29,8 +30,9 @@ const BY_PRIORITY: [Reason; 10] = [
 /// The reasons that mean the bootstrap is waiting for more servers.
 const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
 
-/// How long to wait for a join source's first attempt before reporting that other sources failed.
-/// Most sources answer sooner, and the operator must see within 10 s why the agent is not ready.
+/// How long to hold back `retry_join` failures while another `retry_join` entry is still on its
+/// first attempt. Most entries answer within this time. The wait is short because the operator must
+/// see within 10 s why the agent is not ready.
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Returns the reason that best explains why the agent is or is not ready.
@@ -57,8 +59,9 @@ pub fn decide(facts: &Facts) -> Said {
         // No rule applies if servers are known but none has answered yet.
         .unwrap_or_else(|| Said::plain(Reason::Looking));
     match facts.strangers.first() {
-        // While waiting for more servers, also mention an agent that we refused. Only servers add
-        // this note: a client relays a server's message, which already includes it.
+        // If the bootstrap needs more servers, tell the operator that this agent turned another
+        // agent away. Clients skip this note, because they relay a server's message that already
+        // contains it.
         Some(refused_agent) if facts.is_server && WAITS.contains(&said.reason) => {
             words::with_note(said, &refused_agent.line)
         }
@@ -92,7 +95,8 @@ fn ready(facts: &Facts) -> Option<Said> {
     (is_led && facts.is_current).then(|| words::ready(cluster))
 }
 
-/// Whether a server that answered this client knows a leader.
+/// Returns whether the cluster has a leader, according to the last status that this client got from
+/// a server.
 fn has_server_with_leader(facts: &Facts) -> bool {
     let told = facts.told.as_ref().and_then(|told| told.as_ref().ok());
     let is_there = !facts.servers.is_empty();
@@ -118,8 +122,9 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     }
     let mut join_refused = refused_by_source(facts);
     let other_key = join_refused.find(|refusal| refusal.reason == Reason::KeyMismatch);
-    // If a majority of voters is running but uses another gossip key, report the key mismatch.
-    // Reporting a lost quorum would wrongly advise the operator to recover without those voters.
+    // Voters with a different gossip encryption key look dead, although they are running. If they
+    // form a majority, report the key mismatch. Reporting a lost quorum would wrongly advise the
+    // operator to recover without them.
     if let Some(refusal) = other_key
         .clone()
         .filter(|_| majority_has_another_key(facts))
@@ -137,7 +142,9 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     })
 }
 
-/// Whether agents with another gossip key answer at the addresses of a majority of the voters.
+/// Returns whether a majority of the voters seem to use a different gossip encryption key. A voter
+/// counts if gossip does not see it as alive and a join to its IP address failed with a key
+/// mismatch.
 fn majority_has_another_key(facts: &Facts) -> bool {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     let refused = refused.filter(|refused| refused.reason == Reason::KeyMismatch);
@@ -150,14 +157,16 @@ fn majority_has_another_key(facts: &Facts) -> bool {
 }
 
 /// Reports that the leader cannot reach this server's RPC port. If an incoming connection failed
-/// because of TLS, reports that instead, as the likely cause.
+/// because of TLS, that failure is the likely cause and is reported instead.
 fn cut_off(facts: &Facts) -> Option<Said> {
     let cut_off = facts.cut_off.clone()?;
     Some(facts.tls_caller.clone().unwrap_or(cut_off))
 }
 
-/// Reports a TLS mismatch. A rejected incoming connection counts only if this agent is waiting for
-/// other servers, because the remote peer may be one of them.
+/// Reports a TLS mismatch with another agent.
+///
+/// A failed outgoing connection always counts. A failed incoming connection counts only while this
+/// agent is waiting for other servers, because it may have come from one of those servers.
 fn tls_mismatch(facts: &Facts) -> Option<Said> {
     let waiting = [
         Reason::Joining,
@@ -183,7 +192,7 @@ fn bound(facts: &Facts) -> Option<Said> {
     )
 }
 
-/// One status for each agent that was found through a join source and refused our join.
+/// Yields a readiness status for each agent that refused this agent's `retry_join` attempt.
 fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     refused.map(|refusal| Said {
@@ -194,8 +203,8 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
 }
 
 fn join_refused(facts: &Facts) -> Option<Said> {
-    // Skip this rule on a client that knows a server. It relays that server's readiness status,
-    // which is more informative than a refused join at one address.
+    // A client that knows a server should report that server's readiness status instead. That
+    // status tells the operator more than one refused join does.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
@@ -221,8 +230,8 @@ fn join_refused(facts: &Facts) -> Option<Said> {
     Some(words::with_note(refused_agent.clone(), &waits.line))
 }
 
-/// Whether the agents that this agent refused could be the servers that `bootstrap_expect` is
-/// waiting for. For example, one server is missing and one agent was refused for its name.
+/// Returns whether this agent has turned away enough agents to explain why `bootstrap_expect` is
+/// not met. For example, one server is missing, and one agent was refused because of its name.
 fn refused_would_suffice(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }
@@ -268,12 +277,14 @@ fn alone(facts: &Facts) -> Option<Said> {
     Some(words::with_silent_sources(said, &asked))
 }
 
-/// Whether the join source's first attempt to find and join other agents is still running.
+/// Returns whether this `retry_join` entry is still on its first attempt to find and join other
+/// agents.
 fn is_first_attempt(source: &Source) -> bool {
     source.doing.is_busy() && source.attempt <= 1 && source.failure.is_none()
 }
 
-/// Whether the bootstrap is waiting only for results from join sources.
+/// Returns whether the bootstrap is held up only by `retry_join` entries that have yet to deliver
+/// their results.
 fn waits_for_sources_only(facts: &Facts) -> bool {
     let is_source = |name: &String| facts.sources.iter().any(|source| source.name == *name);
     bootstrap_reason(facts, &[Reason::WaitingUnknownPeers])

@@ -1,5 +1,5 @@
-//! Explains why this agent is not ready: picks one reason from the facts, with a message that names
-//! what is missing.
+//! Explains why this agent is not ready to serve requests. The explanation is a single reason code,
+//! plus a message that names what is missing.
 //!
 //! This module does no I/O. After every change, the agent collects the [`Facts`], calls
 //! [`decide()`] and displays the resulting [`Said`].
@@ -91,19 +91,20 @@ pub struct Facts {
     pub removed: Option<Said>,
     /// The cluster this agent is in.
     pub cluster: Option<ClusterId>,
-    /// Whether gossip knows no live member other than this agent.
+    /// Whether this agent is the only live member in its gossip member list.
     pub is_alone: bool,
     /// Whether this agent is a server that knows a leader.
     pub is_led: bool,
-    /// Whether this agent has caught up. Its node must be in the catalogue, and it must have
-    /// applied all entries that were committed when it learned of its leader.
+    /// Whether this agent has caught up with the cluster. This requires that its node is in the
+    /// catalogue. The agent must also have applied the log up to the commit index from when it
+    /// learned of the leader.
     pub is_current: bool,
-    /// Why another agent most recently refused this agent.
+    /// Set if another agent has refused this agent. Holds the reason for the latest refusal.
     pub refusal: Option<Said>,
     /// Set if this agent is in no cluster and has discovered two clusters.
     pub ambiguity: Option<Said>,
-    /// Agents that this agent recently refused because of their id, name or datacenter, without
-    /// duplicates.
+    /// Describes the agents that this agent recently turned away because of their id, name or
+    /// datacenter. The list has no duplicates.
     pub strangers: Vec<Said>,
     /// How many more servers `bootstrap_expect` requires.
     pub lacking: usize,
@@ -114,16 +115,17 @@ pub struct Facts {
     pub tls_called: Option<Said>,
     /// A TLS mismatch on an incoming connection.
     pub tls_caller: Option<Said>,
-    /// The status that the cluster bootstrap reports, such as waiting for servers; `None` on a
-    /// client.
+    /// This server's progress in bootstrapping a cluster, such as "waiting for servers". It is
+    /// `None` on a client.
     pub founding: Option<Said>,
     /// The voters of this server's cluster.
     pub voters: Vec<Voter>,
-    /// Servers that are alive in gossip and should have connected to this server's RPC port, but
-    /// have not. This suggests that the port is unreachable.
+    /// The servers that were expected to connect to this server's RPC port but have not. Gossip
+    /// shows that they are alive, so the port is probably unreachable.
     pub not_calling: Vec<String>,
-    /// Set if the leader cannot reach this server's RPC port, although this server is in its raft
-    /// configuration. Other servers know that leader.
+    /// Set if other servers report a leader that has not contacted this server. This server is in
+    /// the leader's raft configuration, so the silence means that the leader cannot reach this
+    /// server's RPC port.
     pub cut_off: Option<Said>,
     /// Set if this server hears from the leader but cannot reach the leader's RPC port.
     pub leader_unreached: Option<Said>,
@@ -132,8 +134,9 @@ pub struct Facts {
     /// Known servers that are not alive in gossip, as (name, description). The description gives
     /// the address and gossip status.
     pub gone: Vec<(String, String)>,
-    /// On a client: the readiness status that a server last reported, or why no server answered.
-    /// `None` until the first request to the servers has finished.
+    /// The result of this client's latest request for a server's readiness status. The error says
+    /// why no server answered. It is `None` until the first request finishes. Only clients use this
+    /// field.
     pub told: Option<Result<Told, String>>,
     /// The status of each join source.
     pub sources: Vec<Source>,
@@ -181,7 +184,8 @@ pub struct Source {
     pub name: String,
     /// What the source is doing.
     pub doing: Doing,
-    /// How many attempts this join source has made in the current search for other agents.
+    /// How many times this `retry_join` entry has been tried since the agent last began searching
+    /// for other agents.
     pub attempt: u32,
     /// How long the current attempt has been running; `None` between attempts.
     pub busy_for: Option<Duration>,
@@ -190,7 +194,7 @@ pub struct Source {
     /// The full text of the last error. Empty if there was no error, or if it adds nothing to
     /// `failure`.
     pub error: String,
-    /// The addresses whose agents refused the join in the source's last attempt.
+    /// The agents that refused to let this agent join when this `retry_join` entry was last tried.
     pub refused: Vec<Refused>,
     /// How long ago the join source's last attempt failed.
     pub failed_ago: Option<Duration>,
@@ -213,8 +217,8 @@ pub struct Listing {
     pub ago: Duration,
 }
 
-/// A part of a join source's address lookup that failed while the rest succeeded, such as one page
-/// of a cloud API's results.
+/// A partial failure in looking up the addresses for a `retry_join` entry. For example, one page of
+/// a cloud API's results failed to load while the other pages succeeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     /// The part, such as `page 3`.
@@ -232,7 +236,8 @@ pub struct Founding {
     pub expect: Option<u32>,
     /// Names of the servers that are ready to bootstrap, including this server.
     pub here: Vec<String>,
-    /// The servers, addresses and join sources that must answer before the bootstrap can continue.
+    /// The servers, addresses and `retry_join` entries that have not answered yet. The bootstrap
+    /// cannot continue until they do.
     pub silent: Vec<String>,
     /// The server that is asking the others to form a new cluster, or is about to.
     pub proposer: Option<String>,
@@ -240,7 +245,7 @@ pub struct Founding {
     pub cluster: Option<ClusterId>,
 }
 
-/// The readiness status that one server reports, or why the query failed.
+/// The result of asking one server for its readiness status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerWord {
     /// The server's name.
@@ -264,7 +269,8 @@ pub enum Doing {
     Waiting,
     /// The join source is idle, because it found other agents or is not needed now.
     Resting,
-    /// The agent gave up on this join source until it restarts or joins through another source.
+    /// The agent has stopped trying this `retry_join` entry. The entry stays unused until the agent
+    /// restarts or joins through another entry.
     Ended,
 }
 

@@ -1,5 +1,5 @@
-//! The readiness report for operators: the current reason, how long it has applied, and the status
-//! of each join source.
+//! The readiness report for operators. It says why the agent is or is not ready, and for how long
+//! that has been so. It also gives the status of each `retry_join` entry.
 
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ pub struct Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Details {
-    /// Each join source's last successful address lookup, if any, in the order of
-    /// [`Report::sources`].
+    /// The addresses from the last successful lookup of each `retry_join` entry, or `None` if no
+    /// lookup has succeeded. The order matches [`Report::sources`].
     pub listings: Vec<Option<Listing>>,
     /// The progress of the bootstrap; `None` on a client, and once a cluster exists.
     pub founding: Option<Founding>,

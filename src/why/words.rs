@@ -1,12 +1,14 @@
-//! Builds the readiness messages that other modules do not supply ready-made.
+//! Builds messages that tell the operator why the agent is or is not ready. Some messages come from
+//! other modules instead.
 
 use std::time::Duration;
 
 use super::{Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
-/// The waiting times that the message about a slow join source can show, longest first. For
-/// example, a wait of 13 s is shown as "no answer for 10 s or more". A lookup times out after 30 s.
+/// The time spent waiting for a slow `retry_join` entry is rounded down to one of these values,
+/// listed longest first. For example, 13 s is shown as "no answer for 10 s or more". A lookup times
+/// out after 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),
@@ -14,7 +16,8 @@ const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(2),
 ];
 
-/// The default message for `reason`, followed by the names of the affected join sources.
+/// Builds a status from the standard description of `reason` and the names of the affected
+/// `retry_join` entries.
 pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let line = match missing.as_slice() {
@@ -28,8 +31,8 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     }
 }
 
-/// Adds the join sources that are slow to answer to the message, with the time waited. That time is
-/// rounded down so that the message rarely changes.
+/// Appends a note about slow `retry_join` entries to the message, such as "no answer for 10 s or
+/// more from ...". The time is rounded down so that the message rarely changes.
 pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     let step_of = |source: &Source| {
         let busy = source.busy_for?;

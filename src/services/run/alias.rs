@@ -12,8 +12,8 @@ use crate::state::NodeItems;
 /// Backoff after a failed catalogue query.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Watches a remote service in the catalogue, or only its node if `service` is empty, and reports
-/// that health as the result of check `id`. Never returns.
+/// Runs the alias check `id`, which mirrors the health that the catalogue reports for `service` on
+/// `node`. If `service` is empty, the check mirrors the node itself. Never returns.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 pub(super) async fn follow(
     services: &Services,

@@ -1,5 +1,5 @@
-//! Invokes watch handlers, which receive the result of a watched query when it changes, and waits
-//! for them to finish.
+//! Runs watch handlers to completion. A watch monitors a query, and passes each new result to its
+//! handler.
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -23,7 +23,7 @@ const GOAWAY: u8 = 7;
 
 /// Flag of `DATA` and `HEADERS`: the last frame of the stream.
 const END_STREAM: u8 = 0x1;
-/// Flag of `SETTINGS` and `PING`: the frame acknowledges one of the same type.
+/// Marks a `SETTINGS` or `PING` frame as an acknowledgement.
 const ACK: u8 = 0x1;
 /// Flag of `HEADERS`: no further header frames follow.
 const END_HEADERS: u8 = 0x4;
@@ -138,8 +138,8 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
         GOAWAY => return Err("the server closed the connection".to_owned()),
         _ => {}
     }
-    // Report a ping initiated by the peer as `SETTINGS`, which callers ignore, so that it isn't
-    // mistaken for the acknowledgement of our ping.
+    // Callers would mistake the peer's own ping for the reply to our ping. Relabel it as
+    // `SETTINGS`, which they ignore.
     let kind = if kind == PING && !is_answer {
         SETTINGS
     } else {
@@ -190,7 +190,8 @@ fn put_varint(block: &mut Vec<u8>, mut number: usize) {
     block.push(byte(number));
 }
 
-/// Encodes a `HealthCheckRequest` with `service` as field 1, preceded by gRPC's frame header.
+/// Encodes the body of a gRPC health request. The body is gRPC's frame header followed by a
+/// `HealthCheckRequest`, whose field 1 is `service`.
 fn question(service: &str) -> Vec<u8> {
     let mut message = Vec::new();
     if !service.is_empty() {

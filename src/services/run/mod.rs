@@ -1,8 +1,8 @@
 //! Runs the checks, each at its own interval, with limits on how many run at the same time.
 //!
-//! A new check runs within a second, so that a healthy service is available soon. Its second run
-//! comes at a random time within its interval, so that checks that were registered together don't
-//! always run together.
+//! A new check first runs within a second, so that a healthy service soon becomes available. The
+//! second run comes at a random point in the check's interval. This spreads out checks that were
+//! registered together.
 
 mod alias;
 mod handler;
@@ -41,8 +41,8 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// arrives.
 const UDP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum number of connections that checks have open at the same time. The value is an estimate:
-/// above an agent's number of checks, and far below its file descriptor limit.
+/// Maximum number of connections that checks may have open at once. The value is an estimate. It
+/// should exceed the number of checks on an agent, yet stay far below the file descriptor limit.
 const SOCKETS_MAX: usize = 256;
 /// Maximum number of check scripts that run at the same time. The value is an estimate, meant to
 /// keep the machine from being overloaded when all checks come due at once after a stall.
@@ -86,7 +86,8 @@ pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
     }
 }
 
-/// Runs all checks of the table, and starts and stops them as the table changes. Never returns.
+/// Runs this agent's checks in background tasks. Starts and stops the tasks as checks are added,
+/// redefined or removed. Never returns.
 pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>) {
     let resources = Arc::new(Resources {
         sockets: Semaphore::new(SOCKETS_MAX),
@@ -213,8 +214,10 @@ impl Resources {
 }
 
 impl Services {
-    /// The checks that need a background task, keyed by definition version. No two checks share a
-    /// version. Redefining a check changes its key, which restarts its task.
+    /// Returns the checks that need a background task.
+    ///
+    /// The key is a version number that is unique to each definition. A redefined check gets a new
+    /// key, so the caller restarts its task.
     fn runs(&self) -> HashMap<u64, Arc<CheckDefinition>> {
         self.read(|table| {
             let rows = table.checks.values().filter_map(|row| {

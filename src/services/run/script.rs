@@ -47,7 +47,8 @@ pub(super) fn command(program: &str, args: &[String]) -> Command {
     command
 }
 
-/// Reads the program's output until it closes both streams, and waits for it to exit.
+/// Copies the child's stdout and stderr into `tail` until both are closed, then waits for the child
+/// to exit.
 pub(super) async fn finish(
     child: &mut Child,
     tail: &mut Tail,
@@ -73,7 +74,8 @@ pub(super) async fn finish(
     child.wait().await
 }
 
-/// The number of bytes read; 0 at the end of the stream, and also for a broken pipe.
+/// Reads from a pipe and returns the number of bytes read. An error, such as a broken pipe, counts
+/// as the end of the stream and returns 0.
 async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usize {
     match from {
         Some(from) => from.read(into).await.unwrap_or(0),

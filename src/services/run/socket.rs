@@ -11,8 +11,9 @@ use super::tls::{Connector, Stream};
 use super::{Outcome, SOCKET_TIMEOUT};
 use crate::definition::ProbeTls;
 
-/// Opens a TCP connection, with TLS if `with` is set. `alpn` is the application protocol to offer;
-/// a server that doesn't speak it may end the handshake.
+/// Opens a TCP connection to `address`. If TLS options are given, also performs a TLS handshake and
+/// offers the protocol `alpn`. The server may abort the handshake if it does not support that
+/// protocol.
 ///
 /// # Errors
 /// The connection or handshake failed. Messages match Consul's, because users search for them.

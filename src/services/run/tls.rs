@@ -74,5 +74,5 @@ impl Connector {
     }
 }
 
-/// The connection of a check, without or with TLS.
+/// A TCP connection opened by a check, optionally wrapped in TLS.
 pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
