@@ -1,5 +1,5 @@
-//! Gossip errors. A failed join leaves no member list merged, and a failed start leaves no port
-//! bound.
+//! Gossip errors. If a join fails, no member list was merged. If gossip fails to start, no port
+//! stays bound.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,7 +32,8 @@ pub enum GossipError {
         /// The address.
         addr: SocketAddr,
     },
-    /// The announcement is too large for a datagram. The previous announcement remains in effect.
+    /// The metadata that this agent announces about itself is too large for a datagram. The
+    /// previous metadata remains in effect.
     #[error("this agent's gossip metadata is {bytes} bytes; the limit is {max}")]
     Large {
         /// Size of the announcement, in bytes.
@@ -56,7 +57,7 @@ pub enum GossipError {
         /// The step, such as `connecting to`.
         step: &'static str,
     },
-    /// A different agent now listens at the intended member's address.
+    /// This agent tried to reach a specific member, but a different agent answered at that address.
     #[error("{addr} now belongs to a different agent")]
     Elsewhere {
         /// The address.
@@ -117,8 +118,8 @@ pub enum GossipError {
         /// The conflict as this agent sees it.
         conflict: Box<Conflict>,
     },
-    /// The remote agent has no cluster yet. It postpones incoming joins until it has tried the
-    /// addresses that it was itself configured to join.
+    /// The remote agent has just started and has no cluster yet. It postpones incoming joins until
+    /// it has tried its own join addresses, such as those in `retry_join`.
     #[error("{addr} has just started and is still trying its own join addresses")]
     Early {
         /// The remote agent's address.
@@ -141,8 +142,10 @@ pub enum GossipError {
     },
 }
 
-/// The steps of a TCP exchange. [`GossipError::Timeout`] stores the step as a string, which only
-/// this file creates and compares.
+/// The steps of a TCP exchange.
+///
+/// [`GossipError::Timeout`] stores the step as a string. No code outside this file creates or
+/// compares those strings.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     Connect,

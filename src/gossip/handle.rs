@@ -32,7 +32,8 @@ use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 /// Maximum number of addresses that one join tries concurrently.
 const JOINS_AT_ONCE: usize = 16;
 
-/// The delay before an agent that has left retransmits its final datagrams.
+/// A leaving agent declares itself down twice, in case a datagram is lost. This is the delay
+/// between the two declarations.
 const LEAVE_REPEAT_DELAY: Duration = Duration::from_millis(20);
 
 /// The timeout for notifying one member over TCP that this agent is leaving.
@@ -118,8 +119,8 @@ impl Gossip {
         self.addr
     }
 
-    /// Exchanges member lists with the agents at these addresses, concurrently, each within the
-    /// join deadline.
+    /// Joins the agents at `addrs` by exchanging member lists with them. The exchanges run
+    /// concurrently, and each has its own timeout.
     ///
     /// # Cancel safety
     /// Member lists that were already merged are kept. Exchanges in progress are aborted.
@@ -147,16 +148,20 @@ impl Gossip {
         report
     }
 
-    /// Starts accepting incoming joins, so that any peer may add this agent to its cluster. Call
-    /// this once the agent has tried its own join sources, such as `retry_join`. If they led to no
-    /// cluster, the member lists that peers sent in the meantime are merged now.
+    /// Starts accepting incoming joins. From now on, any peer may add this agent to its cluster.
+    ///
+    /// Call this once the agent has tried its own join addresses, such as those in `retry_join`.
+    /// Member lists that peers sent earlier were set aside. Those lists are merged now, unless the
+    /// agent has already found a cluster.
     pub fn open(&self) {
         self.driver.step(Machine::open);
     }
 
-    /// The ids of the clusters that this agent has heard of while it has no cluster id itself. A
-    /// cluster counts even if its join was postponed until [`Self::open`] or failed with a
-    /// conflict. Each is remembered for ten minutes after the last contact.
+    /// Returns the clusters that this agent has heard of while it has no cluster id of its own.
+    ///
+    /// Contact with a member of the cluster is enough, even if the join failed with a conflict or
+    /// was postponed until [`Self::open`]. A cluster is forgotten ten minutes after the last
+    /// contact.
     pub fn heard_of(&self) -> BTreeSet<ClusterId> {
         self.driver.step(Machine::heard_of)
     }
@@ -166,7 +171,8 @@ impl Gossip {
         self.driver.members()
     }
 
-    /// Subscribes to the member list. The changes from one push/pull are published atomically.
+    /// Subscribes to the member list. When a peer's list is merged, subscribers see all the
+    /// resulting changes at once.
     pub fn watch(&self) -> watch::Receiver<Arc<[Member]>> {
         self.driver.watch_members()
     }
@@ -177,8 +183,10 @@ impl Gossip {
         self.driver.watch_conflicts()
     }
 
-    /// Changes this agent's announcement and broadcasts it. Changes to node id, generation, version
-    /// and address are ignored. `change` runs under a lock and must not call this handle.
+    /// Changes the metadata that this agent announces about itself, and broadcasts the result.
+    ///
+    /// Changes to the node id, `generation`, `version` and address are ignored. `change` runs under
+    /// a lock, so it must not call methods of this handle.
     ///
     /// # Errors
     /// The new announcement is too large for a datagram. The previous announcement remains in
@@ -239,8 +247,11 @@ impl Gossip {
         keyring::configure(&self.driver, keys)
     }
 
-    /// Reads the keyrings of all live members, and applies `change` if it is valid for all of them.
-    /// If a member fails midway or the future is cancelled, repeat the change to complete it.
+    /// Reads the gossip keys of every live member. Then applies `change` to each member, provided
+    /// that the change is valid for all members.
+    ///
+    /// If a member fails midway or the future is cancelled, only some members may have the change.
+    /// Call this method again to complete it.
     pub async fn keyring(&self, change: Option<KeyChange>) -> Vec<MemberKeys> {
         keyring::operate(&self.driver, change).await
     }

@@ -63,9 +63,11 @@ impl foca::Identity for Identity {
         self.node_id
     }
 
-    /// Decides between two identities with the same node id: the one that started or rejoined later
-    /// wins. A copied data directory can cause a tie. The higher address then wins, so that all
-    /// members agree.
+    /// Decides between two identities with the same node id. The process that started or rejoined
+    /// later wins.
+    ///
+    /// Two processes that run from copies of one data directory can have the same `life` too. The
+    /// higher address then wins, so that all members pick the same process.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, self.addr) > (adversary.life, adversary.addr)
     }

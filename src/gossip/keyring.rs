@@ -1,8 +1,7 @@
-//! Decides between the two sources of an agent's keys: its configuration and keyring operations.
+//! Decides which gossip keys to use: those in the configuration, or those set by `quorate keyring`.
 //!
-//! Whichever source changed last wins (ADR 22). A keyring operation stores its result together with
-//! the fingerprints of the configured keys, so that a later edit of the configuration can be
-//! detected.
+//! Whichever changed last wins (ADR 22). To detect an edit of the configuration, the keyring file
+//! also records the fingerprints of the keys that were configured when the file was written.
 
 use std::fmt;
 
@@ -83,12 +82,12 @@ impl Keyring {
         Ok(self.managed.clone().or(Some(keys)))
     }
 
-    /// Applies an edit of the configured keys to the keys that `quorate keyring` stored
-    /// (`managed`). Simply replacing the stored keys in the middle of a key rotation could isolate
-    /// this agent.
+    /// Carries a change of the configured keys over to `managed`, the keys that `quorate keyring`
+    /// stored. Simply replacing `managed` during a key rotation could cut this agent off from its
+    /// peers.
     ///
-    /// The edit may either make an installed key primary or remove keys. Returns `None` for any
-    /// other edit, including one that does both.
+    /// Two kinds of change are supported: making an installed key primary, and removing keys.
+    /// Returns `None` for anything else, and for both at once.
     fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
         if configured.get(1..) == self.configured.get(1..) {
             return managed.changed(&KeyChange::Use(keys.own().clone())).ok();

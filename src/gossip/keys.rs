@@ -36,7 +36,8 @@ pub enum KeyChange {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Decrypted {
     pub(crate) text: Vec<u8>,
-    /// The key that decrypted the message; `None` for the primary key or an unencrypted message.
+    /// The secondary key that decrypted the message. `None` if the primary key decrypted it, or if
+    /// it was not encrypted.
     pub(crate) by: Option<Fingerprint>,
 }
 
@@ -49,7 +50,7 @@ pub struct ShownKeys {
     pub accepted: Vec<(Fingerprint, Option<KeyUse>)>,
 }
 
-/// How other members use a key that is not this agent's primary key.
+/// Statistics on the incoming messages that were encrypted with one of this agent's secondary keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyUse {
     /// How many messages the key has decrypted.

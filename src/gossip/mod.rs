@@ -1,7 +1,8 @@
 //! Gossip: the member list, what each member announces, and which members have left or failed.
 //!
-//! Gossip does not look for peers and does not bootstrap: the join engine gives it addresses, and
-//! the agent reads its list. Each part imports only from those below it:
+//! Gossip neither discovers peers nor bootstraps the cluster. The `join` module supplies the
+//! addresses to join, and the agent reads the resulting member list. In this table, each part
+//! imports only from the parts below it:
 //!
 //! | part | job |
 //! |---|---|

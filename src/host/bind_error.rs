@@ -9,8 +9,8 @@ use if_addrs::get_if_addrs;
 /// The state code of a listening socket in `/proc/net/tcp`.
 const LISTENING: &str = "0A";
 
-/// Adds context to a bind error: the process that uses the port or, if the address is not local,
-/// the addresses of this machine.
+/// Adds a hint to a bind error. If the port is in use, the hint names the process that uses it. If
+/// the address is not local, the hint lists this machine's addresses.
 pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
     let more = match error.kind() {
         io::ErrorKind::AddrInUse => holder(addr.port()),
@@ -29,7 +29,8 @@ fn own_addresses() -> String {
     addrs.join(", ")
 }
 
-/// The process that listens on a port; `None` if this user may not see it.
+/// Describes the process that listens on `port`. Returns `None` if it cannot be found, for example
+/// because it belongs to another user.
 fn holder(port: u16) -> Option<String> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
     let tables = tables.map(|path| fs::read_to_string(path).unwrap_or_default());
@@ -52,8 +53,10 @@ fn holder(port: u16) -> Option<String> {
     })
 }
 
-/// The inode of a socket that listens on this port, from a line of `/proc/net/tcp`. The second
-/// column is address and port in hexadecimal, the fourth the state, the tenth the inode.
+/// Parses one line of `/proc/net/tcp`, and returns the socket's inode if the socket listens on
+/// `port`.
+///
+/// Column 2 holds the address and port in hexadecimal, column 4 the state, and column 10 the inode.
 fn inode(line: &str, port: u16) -> Option<&str> {
     let columns: Vec<&str> = line.split_whitespace().collect();
     let (_, digits) = columns.get(1)?.rsplit_once(':')?;

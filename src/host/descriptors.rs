@@ -1,5 +1,5 @@
-//! The file descriptor limit, and each listener's share of it. Running out is fatal for a server,
-//! because raft cannot open its next file.
+//! Divides the process's file descriptor limit among its listeners. A server must never run out of
+//! descriptors, because failing to open a raft file is fatal.
 
 use std::time::Duration;
 
@@ -9,15 +9,18 @@ use tracing::debug;
 
 use super::LogLimiter;
 
-/// The file descriptor limit is divided into this many equal shares. The API gets one, and incoming
-/// agent connections get another. The last is reserved for gossip, outgoing connections and files.
+/// The file descriptor limit is divided into this many equal shares. One share is for HTTP API
+/// clients, and one is for connections from other agents. The third covers gossip, outgoing
+/// connections and files.
 const PARTS: u64 = 3;
 
 /// The minimum time between two log lines about failed accepts on a port.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Raises the soft limit on open files to the hard limit, as Go's runtime does. The low default,
-/// usually 1,024, only matters to programs that call `select`. On failure the limit is unchanged.
+/// Raises the soft limit on open files to the hard limit, as Go's runtime does. If that fails, the
+/// limit is unchanged.
+///
+/// Only programs that call `select` need the low default, which is usually 1,024.
 pub fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -40,7 +43,7 @@ fn share(descriptors: Option<u64>) -> usize {
         .unwrap_or(usize::MAX)
 }
 
-/// Counts a port's failed accepts, to rate-limit their log lines.
+/// Rate-limits the logging of `accept` errors on one port.
 #[derive(Debug)]
 pub struct Refused(LogLimiter<()>);
 
@@ -51,8 +54,9 @@ impl Default for Refused {
 }
 
 impl Refused {
-    /// Counts a failure. If it is time to log (at the first failure, then at most every 10 s),
-    /// returns the number of failures since the last report.
+    /// Records a failed `accept`. Returns `Some(n)` if the caller should log it, where `n` counts
+    /// the failures since the last log line. The first failure is logged, and after that at most
+    /// one every 10 s.
     pub fn tell(&mut self) -> Option<u64> {
         self.0.allow((), Instant::now())
     }

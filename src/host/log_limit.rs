@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum number of distinct keys logged per interval. It is high enough to name every server of a
-/// misconfigured cluster, and low enough that a port scan does not fill the log.
+/// Maximum number of distinct events, such as different refused peers, that are logged per
+/// interval. This is enough to name every server of a misconfigured cluster, but keeps a port scan
+/// from filling the log.
 const KEYS_MAX: usize = 16;
 
-/// Allows one log line per key and interval, by default one per minute.
+/// A rate limiter for log lines. Events with the same key `K` are logged at most once per interval.
+/// The default interval is one minute.
 #[derive(Debug)]
 pub(crate) struct LogLimiter<K> {
     interval: Duration,
@@ -36,8 +38,8 @@ impl<K: PartialEq> LogLimiter<K> {
         Self { interval, logged }
     }
 
-    /// Counts an event for `key`. If the caller should log it, returns the number of events for
-    /// that key since it was last logged.
+    /// Records an event. Returns `Some(n)` if the caller should log it, where `n` counts the events
+    /// with this `key` since the last log line.
     pub(crate) fn allow(&mut self, key: K, now: Instant) -> Option<u64> {
         let is_recent = |at| now.saturating_duration_since(at) < self.interval;
         if let Some(logged) = self.logged.iter_mut().find(|logged| logged.key == key) {

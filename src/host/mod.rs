@@ -1,8 +1,10 @@
 //! The agent's interface to its machine: network, wall clock and disk.
 //!
-//! [`Real`] passes every call to the operating system. With another implementation the same agent
-//! runs on a simulated network and disk, as in the package `quorate-simulation`. Timers and
-//! randomness are not abstracted here: the agent uses tokio's timers, which tests can pause.
+//! [`Real`] passes every call to the operating system. The `quorate-simulation` package substitutes
+//! a simulated network and disk.
+//!
+//! Timers and randomness are not part of this interface. The agent uses tokio's timers directly,
+//! since tests can pause them.
 
 mod bind_error;
 mod descriptors;
@@ -50,7 +52,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump backwards.
     fn now_ms(&self) -> u64;
 
-    /// A replacement for the data directory, such as a simulated disk. `None` on a real machine.
+    /// Returns the simulated disk to use in place of the data directory, or `None` on a real
+    /// machine.
     fn store(&self) -> Option<Arc<dyn Store>>;
 }
 

@@ -24,7 +24,8 @@ impl Host for Real {
             SocketAddr::V4(_) => TcpSocket::new_v4(),
             SocketAddr::V6(_) => TcpSocket::new_v6(),
         }?;
-        // Allow rebinding right after a restart. A port with an active listener is still refused.
+        // Let a restarted agent bind its port again immediately. Binding still fails if another
+        // socket is listening on the port.
         socket.set_reuseaddr(true)?;
         socket.bind(addr)?;
         let socket = socket.listen(BACKLOG)?;
@@ -88,8 +89,8 @@ impl Listener for RealListener {
 
 #[derive(Debug)]
 struct RealDatagrams {
-    /// The socket used for sending. It bypasses tokio, which would hold back the first datagrams
-    /// until the socket is reported writable.
+    /// The socket for sending. This is a `std` socket, because a new tokio socket refuses to send
+    /// until the runtime has seen it become writable.
     sending: std::net::UdpSocket,
     receiving: UdpSocket,
     addr: SocketAddr,

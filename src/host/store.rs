@@ -46,7 +46,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A disk error.
     fn journal(&self) -> io::Result<Vec<Vec<u8>>>;
 
-    /// Durably removes the journal and every file whose name starts with `folder` and a slash.
+    /// Durably removes the journal, and all files under `folder/`.
     ///
     /// # Errors
     /// A disk error.
@@ -67,7 +67,7 @@ pub enum Storage {
     Nowhere,
 }
 
-/// Uses the directory if there is one, and otherwise stores nothing.
+/// Converts `Some(dir)` to `Storage::Directory`, and `None` to `Storage::Nowhere`.
 impl From<Option<PathBuf>> for Storage {
     fn from(dir: Option<PathBuf>) -> Self {
         dir.map_or(Self::Nowhere, Self::Directory)
@@ -75,8 +75,8 @@ impl From<Option<PathBuf>> for Storage {
 }
 
 impl Storage {
-    /// Runs blocking or slow work on a blocking thread. With a [`Store`], the work instead runs
-    /// inline after [`Store::delay`].
+    /// Runs `work` on tokio's blocking thread pool. If the disk is simulated ([`Store`]), this
+    /// waits for [`Store::delay`] and then runs `work` on the current task.
     ///
     /// # Panics
     /// If `work` panics.

@@ -1,8 +1,9 @@
 //! The snapshot format of `/v1/snapshot`: a gzipped tar archive of `meta.json`, `state.bin` and
 //! `SHA256SUMS`.
 //!
-//! The layout is Consul's, so that backup tools can verify it. The content of `state.bin` differs
-//! from Consul's. All functions here block, for a time that grows with the size of the state.
+//! The archive has the same layout as Consul's, so that backup tools can verify it. However,
+//! `state.bin` uses Quorate's own encoding. All functions here block, and take longer for larger
+//! snapshots.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -20,8 +21,8 @@ const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
 
-/// Maximum size of an archive in bytes, compressed or not. It is an eighth above the limit for the
-/// state, because gzip makes incompressible data slightly larger.
+/// Maximum size of a snapshot archive in bytes, both before and after compression. The margin over
+/// `EXPORT_BYTES_MAX` is needed because gzip makes incompressible data slightly larger.
 pub(crate) const ARCHIVE_BYTES_MAX: usize = EXPORT_BYTES_MAX + EXPORT_BYTES_MAX / 8;
 
 /// The content of `meta.json`.

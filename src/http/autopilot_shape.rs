@@ -12,7 +12,8 @@ use crate::telemetry::rfc3339;
 use crate::types::duration;
 use crate::types::{AutopilotConfig, MemberStatus};
 
-/// A duration in Go's notation. A number of nanoseconds is accepted too, as in Go's own JSON.
+/// A duration that is written in Go's notation, such as `"10s"`. Deserialisation also accepts a
+/// number of nanoseconds, which is how Go encodes durations in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GoDuration(pub Duration);
 
@@ -101,7 +102,7 @@ impl AutopilotConfigJson {
     }
 }
 
-/// Maximum number of characters of an unknown key to quote in an error message.
+/// An error message about an unknown JSON key quotes at most this many characters of the key.
 const KEY_SHOWN_MAX: usize = 40;
 
 impl AutopilotConfigJson {
@@ -231,7 +232,8 @@ pub struct AutopilotStateJson {
     pub healthy: bool,
     /// How many more voters can fail without losing quorum.
     pub failure_tolerance: u64,
-    /// Equal to `failure_tolerance`, because there are no redundancy zones.
+    /// Always equals `failure_tolerance`. In Consul the two differ only with redundancy zones,
+    /// which Quorate does not support.
     pub optimistic_failure_tolerance: u64,
     /// Every server by its id.
     pub servers: BTreeMap<String, AutopilotServerJson>,

@@ -27,8 +27,10 @@ const WAIT: Duration = Duration::from_mins(1);
 /// Delay before retrying a failed refresh.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The result of a cache lookup. `age` is the time since background refreshes began to fail, or
-/// zero while they succeed.
+/// The result of a cache lookup.
+///
+/// A background task refreshes each entry. `age` is zero while that works. Otherwise, `age` is how
+/// long the refreshes have been failing.
 #[derive(Debug, Clone)]
 pub(super) struct Cached {
     pub(super) found: Found,
@@ -114,8 +116,8 @@ fn read_request(query: &Query, min_index: Option<u64>) -> Read {
 
 async fn refresh(node: Arc<dyn Node>, query: Query, latest: watch::Sender<Latest>) {
     while !latest.is_closed() {
-        // After a failure, use a non-blocking read, so that the entry's age is reset as soon as the
-        // servers are reachable again.
+        // After a failure, do not wait for the data to change. A plain read returns as soon as the
+        // servers are reachable again, and so marks the entry as fresh without delay.
         let index = match &*latest.borrow() {
             (found, None) => Some(found.index),
             _ => None,

@@ -13,7 +13,8 @@ use crate::types::{
 /// Minimum and maximum session TTL.
 const TTL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_hours(24));
 
-/// Default lock delay: how long a lock cannot be acquired after its session is invalidated.
+/// The default `LockDelay` of a session. When a session is invalidated, nobody can acquire its
+/// locks for this long.
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 
 /// A numeric `LockDelay` below this threshold is read as seconds; otherwise as nanoseconds.
@@ -56,7 +57,7 @@ pub(super) fn registration(mut body: Loose, datacenter: &str) -> Result<Registra
     })
 }
 
-/// Parses a node. `meta` is the name of the field with its metadata.
+/// Parses a node. `meta` names the JSON field that holds the node's metadata.
 pub(super) fn node_of(mut body: Loose, meta: &str, datacenter: &str) -> Result<NodeInfo, Refusal> {
     let name = body.text("Node")?;
     if name.is_empty() {
@@ -120,7 +121,8 @@ pub(super) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
     })
 }
 
-/// Parses a check. Also returns its node name, which is empty if omitted.
+/// Parses a health check, and returns the name of its node together with the check. The name is
+/// empty if the body has no `Node` field.
 pub(super) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
     let node = body.text("Node")?;
     let id = body.text("CheckID")?;
@@ -212,9 +214,11 @@ pub(super) fn session(mut body: Loose, own: &str, id: SessionId) -> Result<Sessi
     })
 }
 
-/// The node checks that the session depends on: `NodeChecks` plus the legacy field `Checks`. The
-/// gossip liveness check `serfHealth` is added by default, unless `NodeChecks` is present or
-/// `Checks` is an empty list.
+/// Returns the ids of the node checks that a session depends on. They come from `NodeChecks` and
+/// the legacy field `Checks`.
+///
+/// By default, a session also depends on `serfHealth`, the gossip liveness check. A client opts out
+/// by sending `NodeChecks`, or by sending an empty `Checks` list.
 fn node_checks(body: &mut Loose) -> Result<Vec<String>, Refusal> {
     let (has_new, has_old) = (body.has("NodeChecks"), body.has("Checks"));
     let (mut checks, more) = (body.texts("NodeChecks")?, body.texts("Checks")?);
@@ -311,8 +315,9 @@ fn locality(body: &mut Loose) -> Result<Option<Locality>, Refusal> {
     }))
 }
 
-/// Takes a field that is stored without interpretation, as a JSON string. Returns an empty string
-/// for a missing field or `{}`.
+/// Removes the field `name` from `body` and returns it as JSON text. This is for fields that
+/// Quorate stores but does not interpret. Returns an empty string if the field is missing or is
+/// `{}`.
 fn raw_json(body: &mut Loose, name: &str) -> String {
     let value = body.take(name);
     let is_empty =

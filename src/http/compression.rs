@@ -1,4 +1,5 @@
-//! Compresses responses with gzip for clients that accept it, as Go clients do by default.
+//! Compresses responses with gzip if the client accepts that encoding. Go clients accept it by
+//! default.
 
 use std::io::Write as _;
 
@@ -13,7 +14,7 @@ use flate2::write::GzEncoder;
 /// anyway.
 const BYTES_MIN: u64 = 1_400;
 
-/// Maximum body size to compress directly on the async task, which takes an estimated millisecond.
+/// Bodies up to this size are compressed on the async task, which should take about a millisecond.
 /// Larger bodies are compressed on the blocking thread pool.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 

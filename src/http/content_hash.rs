@@ -1,9 +1,12 @@
-//! Computes a service's `ContentHash` as Consul does, so that a client blocking on `?hash` sees no
-//! change when Quorate replaces its Consul agent.
+//! Computes a service's `ContentHash`, which clients pass as `?hash` to wait for the service to
+//! change. The algorithm is Consul's, so replacing a Consul agent with Quorate does not look like a
+//! change.
 //!
-//! Strings and numbers are hashed with FNV-1. Lists chain the hashes of their items in order; maps
-//! and structs XOR the hashes of their entries. Service mesh settings are hashed as JSON strings,
-//! so the hash of a service that has them differs from Consul's.
+//! Strings and numbers are hashed with FNV-1. A list combines the hashes of its items in order. A
+//! map or struct combines the hashes of its entries with XOR.
+//!
+//! There is one difference from Consul: service mesh settings are hashed as JSON text. A service
+//! with such settings therefore gets a different hash.
 
 use crate::types::Service;
 

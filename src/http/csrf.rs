@@ -13,14 +13,17 @@ use super::reply::Refusal;
 /// loopback and HTTPS addresses. Web pages cannot forge it.
 const SITE: &str = "sec-fetch-site";
 
-/// A header that the built-in web UI sets. A cross-origin page could set it only if the agent
-/// allowed that in a CORS preflight response, which it does not.
+/// A header that identifies requests from the built-in web UI. A page on another origin cannot send
+/// it: the browser would first ask for permission in a CORS preflight, and the agent does not grant
+/// it.
 const REQUESTED_WITH: &str = "x-requested-with";
 
 /// Rejects cross-origin writes from browsers.
 ///
-/// A different port on the same host is a different origin. Behind a proxy that rewrites `Host`,
-/// the built-in web UI is recognised by its `X-Requested-With` header.
+/// A different port on the same host counts as a different origin.
+///
+/// If a proxy rewrites `Host`, even requests from the built-in web UI look cross-origin. They are
+/// accepted because the UI sends `X-Requested-With`.
 pub(super) fn reject_cross_origin(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let is_same_origin = match text(SITE) {

@@ -1,8 +1,9 @@
-//! Request dispatch and the handling common to all endpoints: allowed methods, unsupported
-//! parameters, the datacenter and response headers.
+//! Routes requests to their handlers, and does the work that all endpoints share. It checks the
+//! method, the query parameters and the datacenter, and adds the common response headers.
 //!
-//! A parameter that Consul supports but Quorate does not is rejected, because ignoring it would
-//! produce a wrong response. Parameters that Consul ignores are ignored here too.
+//! Some of Consul's query parameters are not implemented. A request that uses one is rejected,
+//! because ignoring the parameter would give a wrong response. Parameters that Consul ignores are
+//! ignored here too.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -47,8 +48,9 @@ impl Deref for Context {
 pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
-    /// This agent's gossip metadata at startup. Use it for the node name and datacenter, which
-    /// never change. [`Node::own`] has them too, but is slow because it serialises every setting.
+    /// A copy of this agent's gossip metadata, taken at startup. Use it only for the node name and
+    /// datacenter, which never change. It avoids calling [`Node::own`], which is slow because it
+    /// serialises every setting.
     pub(super) own: Announcement,
     /// Held while a `?filter` is evaluated, so that concurrent filters cannot occupy every CPU.
     pub(super) filtering: Mutex<()>,
@@ -82,8 +84,8 @@ impl Context {
     /// Handles a request, adds the common headers, and compresses the response if the client
     /// accepts gzip.
     ///
-    /// This is not an `async fn`, so that the future does not hold the request. A blocking query
-    /// keeps the future in memory for minutes.
+    /// An `async fn` would store `request` in its future, and the future of a blocking query lives
+    /// for minutes. Returning `impl Future` saves that memory.
     pub(super) fn answer(
         &self,
         request: Request,
@@ -108,7 +110,8 @@ impl Context {
         }
     }
 
-    /// Like [`Self::read`], but retries on the leader if a stale result is older than `max_stale`.
+    /// Like [`Self::read`], but limits how old the result of a stale read may be. If the responding
+    /// server has not heard from the leader within `max_stale`, the read is repeated on the leader.
     pub(super) fn read_with_max_stale(
         &self,
         read: Read,
@@ -221,8 +224,8 @@ fn serve(
         .boxed()
 }
 
-/// Checks access rules, unsupported parameters and the datacenter, and returns the parsed query
-/// parameters.
+/// Validates a request and returns its query parameters. Fails if the request is a forbidden write,
+/// uses an unsupported parameter, or names another datacenter.
 fn check(
     endpoint: &Endpoint,
     context: &Context,
@@ -294,7 +297,7 @@ fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
     // The configured `response_headers` may already include `Vary: Origin`, so append to that
     // header instead of replacing it.
     headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
-    // A browser must not interpret stored values as web pages.
+    // Stop browsers from guessing that user data, such as a KV value, is HTML.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }

@@ -40,12 +40,12 @@ pub(super) struct Endpoint {
     pub(super) handler: &'static dyn Handler,
 }
 
-/// A parameter that Consul supports at an endpoint and this agent does not.
+/// A query parameter that Consul supports but Quorate rejects.
 #[derive(Debug)]
 pub(super) struct Unsupported {
     pub(super) name: &'static str,
-    /// Values that are accepted anyway because they leave the feature off, such as the empty value
-    /// in `?wan=`.
+    /// The values that are not rejected, because they do not turn the unsupported feature on. An
+    /// example is the empty value in `?wan=`.
     pub(super) harmless: &'static [&'static str],
     pub(super) why: &'static str,
 }
@@ -231,7 +231,7 @@ const fn cluster(
     }
 }
 
-/// Defines an endpoint of this agent. It ignores `?dc`.
+/// Defines an endpoint that concerns only the local agent, and therefore ignores `?dc`.
 const fn local(
     path: &'static str,
     methods: &'static [Method],

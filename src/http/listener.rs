@@ -92,8 +92,8 @@ impl Listener {
 }
 
 impl Connection {
-    /// Best-effort, non-blocking write of a short message. The socket is new, so its send buffer
-    /// has room.
+    /// Tries to write a short message without blocking, and ignores errors. This is meant for a
+    /// newly accepted connection, whose send buffer is still empty.
     pub(super) fn try_send(&self, message: &[u8]) {
         drop(match self {
             Self::Tcp(stream) => stream.try_write(message),

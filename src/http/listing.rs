@@ -157,8 +157,8 @@ pub(super) async fn coordinates(context: &Context) -> Result<Vec<(String, Coordi
     }
 }
 
-/// Sorts by the estimated round trip from a node. Items without a coordinate keep their order and
-/// come last. If the node has no coordinate, nothing is sorted.
+/// Sorts `items` by their estimated round-trip time from the node `near`. Items whose node has no
+/// network coordinate come last, in their original order. Does nothing if `near` has no coordinate.
 fn sort_by_distance<T>(
     items: &mut [T],
     near: &str,

@@ -1,8 +1,8 @@
 //! What the HTTP API needs from the agent.
 //!
-//! Agents also send many of these types to each other, encoded with `postcard` (see
-//! `agent/protocol`). That encoding depends on position, so never add, remove or reorder fields,
-//! and add new enum variants at the end.
+//! Agents also send many of these types to each other (see `agent/protocol`). The `postcard`
+//! encoding identifies fields and variants by position. Never add, remove or reorder fields. Add
+//! new enum variants only at the end.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,12 +22,12 @@ use crate::types::{
 };
 use crate::why::{Details, Report, ServerWord};
 
-/// The error for joining the agent's own address.
+/// The end of the error message that an agent returns when it is asked to join itself.
 pub(crate) const OWN_ADDRESS: &str =
     "is this agent's own address; specify the address of another agent";
 
-/// Why a request failed. The message is sent to the client, and matches Consul's where Consul has
-/// an equivalent error.
+/// Why a request failed. The client sees the error message, so it uses Consul's wording wherever
+/// Consul has the same error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeError {
     /// No leader was elected or reachable within `rpc_hold_timeout`.
@@ -66,9 +66,10 @@ pub struct Read {
     pub query: Query,
     /// The consistency.
     pub consistency: Consistency,
-    /// If set, block until the result's index exceeds this value or `wait` has elapsed.
+    /// If set, the read blocks until the data's raft index exceeds this value. After `wait`, it
+    /// returns anyway.
     pub min_index: Option<u64>,
-    /// How long to wait for `min_index`, including jitter.
+    /// The timeout of a blocking read. Random jitter has already been added.
     pub wait: Duration,
 }
 
@@ -143,13 +144,14 @@ pub struct AutopilotServer {
 /// Server health, as the leader knows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutopilotReport {
-    /// The servers, sorted by name; empty until a new leader has checked them.
+    /// The servers, sorted by name. After an election, the list is empty until the new leader has
+    /// checked their health.
     pub servers: Vec<AutopilotServer>,
     /// How many more voters can fail without losing quorum.
     pub failure_tolerance: u64,
 }
 
-/// How an operator names a server of the raft configuration.
+/// Identifies a raft peer in an operator's request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerName {
     /// By its node id or raft id.
@@ -165,19 +167,20 @@ pub struct Abandoned {
     pub cluster: ClusterId,
     /// The names of the other servers in the abandoned bootstrap attempt.
     pub others: Vec<String>,
-    /// Whether raft had data for the abandoned cluster. If so, the agent restarts and deletes that
-    /// data.
+    /// Whether this server had already stored raft data for the abandoned cluster. If so, the agent
+    /// restarts to delete that data.
     pub wipes_raft: bool,
 }
 
-/// The index and age of a snapshot that a server took.
+/// Describes how up to date a snapshot was when a server took it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSnapshot {
     /// The raft index of the last change in the snapshot.
     pub index: u64,
     /// Whether the server knew a leader.
     pub known_leader: bool,
-    /// Milliseconds since the server had heard from its leader; 0 on the leader.
+    /// How long the server had gone without hearing from the leader when it took the snapshot, in
+    /// milliseconds. Zero if the server was the leader.
     pub last_contact_ms: u64,
 }
 
@@ -200,8 +203,8 @@ pub struct Own {
     pub stats: Stats,
 }
 
-/// The agent, as the HTTP API sees it. Implementations forward requests to the leader, and wait for
-/// one to be elected if necessary.
+/// The operations that the HTTP API needs from the agent. If a request needs the leader, the
+/// implementation forwards it, and waits for an election if there is no leader.
 pub trait Node: Send + Sync + 'static {
     /// Describes this agent.
     fn own(&self) -> Own;
@@ -212,7 +215,8 @@ pub trait Node: Send + Sync + 'static {
     /// The address of the leader's server port.
     fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>>;
 
-    /// The addresses of the voters; empty before there is a cluster.
+    /// Returns the addresses of the raft voters. The list is empty until the cluster has been
+    /// bootstrapped.
     fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>>;
 
     /// Joins the cluster through an operator-supplied address. Returns the number of other agents
@@ -254,7 +258,8 @@ pub trait Node: Send + Sync + 'static {
         Box::pin(async { Err(NodeError::Failed(text)) })
     }
 
-    /// The number of entries of each kind in this server's copy of the state; empty on a client.
+    /// Counts the objects in this server's state machine by kind, such as nodes and services.
+    /// Returns an empty list on a client agent.
     fn state_counts(&self) -> Vec<(&'static str, usize)> {
         Vec::new()
     }
@@ -264,7 +269,7 @@ pub trait Node: Send + Sync + 'static {
         TelemetryConfig::default()
     }
 
-    /// The raft configuration from the leader, or from any server if `stale` is set.
+    /// Reads the raft configuration from the leader. If `stale` is set, any server may answer.
     fn raft_configuration(
         &self,
         stale: bool,
@@ -302,14 +307,14 @@ pub trait Node: Send + Sync + 'static {
     /// Reports whether this agent is ready to serve, and if not, why. Does not block.
     fn why(&self) -> Report;
 
-    /// Reports the addresses that each join source (such as a `retry_join` entry) returned, and the
-    /// progress of bootstrapping the cluster. Does not block.
+    /// Reports the progress of joining and bootstrapping the cluster. This includes the addresses
+    /// that were found for each `retry_join` entry or other source of peers. Does not block.
     fn why_details(&self) -> Details {
         Details::default()
     }
 
-    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed. The
-    /// passage of time alone, as in "seconds since the last attempt", is not a change.
+    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed. Fields
+    /// that merely count elapsed time do not trigger this.
     fn why_changed(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }

@@ -18,8 +18,8 @@ pub(super) struct SuccessJson {
 pub struct AbandonedJson {
     /// The id of the cluster that the abandoned bootstrap attempt would have created.
     pub cluster: String,
-    /// The names of the other servers in the abandoned bootstrap attempt. They may still be
-    /// committed to it, because abandoning affects only this server.
+    /// The names of the other servers that took part in the bootstrap attempt. Only this server has
+    /// abandoned the attempt; the others may still be trying to complete it.
     pub others: Vec<String>,
     /// Whether the agent restarts to delete the raft data left by the abandoned bootstrap attempt.
     pub wipes_raft: bool,

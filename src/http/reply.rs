@@ -1,7 +1,7 @@
 //! Handler replies, and the mapping from errors to HTTP status codes and messages.
 //!
-//! Error bodies are plain text and follow Consul's wording. Nothing is redacted here: the modules
-//! that create errors keep secrets out of them.
+//! Error bodies are plain text and follow Consul's wording. This module does not redact messages,
+//! so code that creates an error must leave secrets out.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use crate::definition::DefinitionError;
 use crate::services::ServicesError;
 use crate::types::LooseError;
 
-/// The content type of text responses. It is never HTML, so that a browser does not run scripts in
-/// data that a client stored.
+/// The content type of text responses. They may contain user data, so they must not be served as
+/// HTML, where a browser would run scripts.
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain");
 /// The content type that Consul uses for JSON.
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -214,7 +214,7 @@ pub(super) struct Reply {
     status: StatusCode,
     headers: Vec<(HeaderName, HeaderValue)>,
     body: Bytes,
-    /// A body that is sent as it is produced, in place of `body`.
+    /// A streaming body. If set, it is sent instead of `body`.
     stream: Option<Body>,
 }
 
@@ -285,8 +285,8 @@ impl Reply {
         Self::with_body(TEXT, text)
     }
 
-    /// The response to a health probe: 200 if the probe passes, otherwise 503. In both cases, the
-    /// body explains why the agent is or is not ready.
+    /// Builds the response to a health probe, with status 200 if `passes` is true and 503
+    /// otherwise. The body is `reason`, which says why the agent is or is not ready.
     pub(super) fn probe(passes: bool, reason: String) -> Self {
         Self::text(reason).with_status(if passes {
             StatusCode::OK
@@ -326,7 +326,8 @@ impl Reply {
         self
     }
 
-    /// Adds `X-Consul-Index` for endpoints whose index is not a raft index.
+    /// Sets the `X-Consul-Index` header for a response that has no raft index. For data from raft,
+    /// use `with_freshness`.
     pub(super) fn with_index(mut self, index: u64) -> Self {
         self.headers.push((X_CONSUL_INDEX, index.max(1).into()));
         self
@@ -340,8 +341,10 @@ impl Reply {
         self
     }
 
-    /// Adds the index, leader and consistency headers of a read. The index is at least 1, because a
-    /// query with `?index=0` does not block and the client would busy-loop.
+    /// Adds the headers that tell the client how fresh a read is.
+    ///
+    /// `X-Consul-Index` is never 0. Clients send it back as `?index` to wait for a change, and
+    /// `?index=0` returns immediately, so they would busy-loop.
     pub(super) fn with_freshness(mut self, found: &Found, asked: Consistency) -> Self {
         let effective = match asked {
             Consistency::Default => "leader",

@@ -24,8 +24,9 @@ use crate::types::duration;
 /// Default maximum size of a KV value in bytes (`kv_max_value_size`).
 pub const VALUE_BYTES_MAX: usize = 512 * 1024;
 
-/// A blocking query waits up to `wait / JITTER_DIVISOR` longer at random, so that clients which
-/// started together do not all return at the same moment (as in Consul).
+/// Limits the random jitter that is added to a blocking query's timeout: at most `wait /
+/// JITTER_DIVISOR`, as in Consul. Jitter keeps queries that started together from all timing out
+/// together.
 const JITTER_DIVISOR: u32 = 16;
 
 /// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
@@ -36,9 +37,11 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 struct Defaults {
     /// How long a blocking query waits.
     wait: Duration,
-    /// Upper limit on the wait that a blocking query may request, before jitter is added.
+    /// The largest allowed `?wait`. Longer values are clamped to it, and jitter is added
+    /// afterwards.
     wait_max: Duration,
-    /// Maximum staleness of a result. With `None`, reads go to the leader.
+    /// If set, any server may answer a read, provided that it has heard from the leader within this
+    /// time. With `None`, reads go to the leader.
     max_stale: Option<Duration>,
 }
 
@@ -75,14 +78,15 @@ impl Params {
         }
     }
 
-    /// Sets the configured defaults for omitted parameters, such as `?wait`. They depend on `path`,
-    /// the endpoint's path.
+    /// Loads the defaults for parameters that the request omits, such as `?wait`. Some defaults
+    /// apply only to certain endpoints, so this needs the endpoint's `path`.
     pub(super) fn with_defaults(mut self, config: &HttpConfig, path: &str) -> Self {
         self.defaults = Defaults::new(config, path);
         self
     }
 
-    /// The configured staleness limit, unless the request selects a consistency mode itself.
+    /// Returns the `discovery_max_stale` setting if it applies to this request. An explicit
+    /// consistency parameter, such as `?consistent`, overrides the setting.
     fn default_max_stale(&self) -> Option<Duration> {
         const MODES: [&str; 5] = ["stale", "consistent", "leader", "cached", "max_stale"];
         let is_explicit = MODES.iter().any(|mode| self.has(mode));
@@ -110,7 +114,7 @@ impl Params {
         pairs.collect()
     }
 
-    /// The first value of a parameter; `None` if it is empty, as in Consul.
+    /// Returns the first value of a parameter. As in Consul, an empty value counts as missing.
     pub(super) fn non_empty(&self, name: &str) -> Option<&str> {
         self.value(name).filter(|value| !value.is_empty())
     }
@@ -120,14 +124,17 @@ impl Params {
         self.value(name).is_some()
     }
 
-    /// Whether the request applies to all keys under a prefix (`?recurse`). Unlike Consul, this
-    /// honours `recurse=false`, so that such a DELETE does not remove the whole subtree.
+    /// Returns whether `?recurse` is set, which extends the request to all keys under a prefix.
+    ///
+    /// Consul ignores the value, so there a DELETE with `?recurse=false` removes the whole subtree.
+    /// Here, `false` and `0` turn recursion off.
     pub(super) fn recurses(&self) -> bool {
         let value = self.value("recurse");
         value.is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
-    /// Maximum staleness that a stale read accepts; `None` means unlimited.
+    /// Returns how out of date the result of a stale read may be, from `?max_stale` or the
+    /// configured default. `None` means no limit.
     pub(super) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
         if let Some(age) = self.default_max_stale() {
             return Ok(Some(age));
@@ -150,7 +157,8 @@ impl Params {
         Ok(Some(number))
     }
 
-    /// The raw query string with its parameters sorted, as Consul's error messages quote it.
+    /// Returns the raw query string with its parameters sorted. Consul quotes this form in error
+    /// messages.
     pub(super) fn sorted(&self) -> String {
         let mut pairs: Vec<&str> = self.encoded.split('&').collect();
         pairs.sort_unstable();
@@ -170,8 +178,8 @@ impl Params {
         }
     }
 
-    /// The timeout of a blocking query, including jitter. `random` is in `0.0..1.0` and scales the
-    /// jitter from zero to its maximum.
+    /// Returns the timeout of a blocking query: `?wait` plus jitter. `random` selects the amount of
+    /// jitter, from none at 0.0 to the maximum at 1.0.
     pub(super) fn wait(&self, random: f64) -> Result<Duration, Refusal> {
         let wait = match self.non_empty("wait") {
             None => self.defaults.wait,
@@ -222,8 +230,8 @@ pub(super) struct ApiRequest {
     pub(super) params: Params,
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
     pub(super) random: f64,
-    /// The `Accept` header. It is copied because a `HeaderValue` would keep the connection's read
-    /// buffer in use, which forces hyper to allocate a second buffer of 8 KiB.
+    /// A copy of the `Accept` header. A `HeaderValue` points into the connection's read buffer, so
+    /// keeping one would force hyper to allocate a second 8 KiB buffer.
     pub(super) accept: Option<Box<str>>,
     /// The request body. The mutex only makes the request `Sync`, so that it can be borrowed across
     /// an `await`; it is never contended.
@@ -246,7 +254,8 @@ impl ApiRequest {
         }
     }
 
-    /// The path after the endpoint's prefix. If it is empty, fails with 400 "Missing `what`".
+    /// Returns the part of the path after the endpoint's prefix, such as a service name. If that
+    /// part is empty, fails with status 400 and the message `Missing {what}`.
     pub(super) fn require_rest(&self, what: &str) -> Result<&str, Refusal> {
         if self.rest.is_empty() {
             return Err(Refusal::bad(format!("Missing {what}")));
@@ -297,8 +306,8 @@ impl ApiRequest {
     }
 }
 
-/// Maximum size of a request body in bytes, and the name of the setting to mention in the error
-/// when a body is too large.
+/// A size limit for request bodies. `max` is in bytes. `setting` names the configuration setting
+/// that the error message mentions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BodyLimit {
     pub(super) max: usize,
@@ -325,8 +334,8 @@ pub(super) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
     serde_json::from_slice(body).map_err(|error| Refusal::decode(&error))
 }
 
-/// Buffers a body, enforcing the limit on the bytes received, because `Content-Length` may be wrong
-/// or missing.
+/// Reads a body into memory, and fails once it exceeds `limit`. This counts the bytes as they
+/// arrive, because `Content-Length` may be wrong or missing.
 async fn collect(body: Body, limit: BodyLimit) -> Result<Bytes, Refusal> {
     let mut chunks = body.into_data_stream();
     let mut value = BytesMut::new();

@@ -1,8 +1,10 @@
 //! Accepts connections and serves the API on them until it is told to stop.
 //!
-//! The server limits the number of connections (in total and per client address), the size and read
-//! time of request headers and bodies (see `request` for bodies), and the duration of a graceful
-//! shutdown. Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
+//! The server limits the number of connections, both in total and per client address. Request
+//! headers have a size limit and a timeout; `request` enforces the limits for bodies. Graceful
+//! shutdown has a timeout too.
+//!
+//! Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -29,21 +31,24 @@ use super::node::Node;
 use crate::host::{Refused, Stream, descriptor_share};
 use crate::tls::Tls;
 
-/// Maximum number of connections, further capped at a third of the file descriptor limit. Excess
-/// connections are closed. The limit is high because each blocking query holds a connection, and
-/// proxies watch thousands of services.
+/// Maximum number of open connections; any more are closed. If a third of the file descriptor limit
+/// is lower, that applies instead.
+///
+/// The number is high because each blocking query holds a connection, and a proxy may watch
+/// thousands of services.
 const CONNECTIONS_MAX: usize = 50_000;
 
 /// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
 
-/// Timeout for receiving a request's headers, which is also the idle timeout of a connection. It
-/// exceeds the 90 s idle timeout of Go's and reqwest's connection pools, so that the client closes
-/// first. Otherwise a client could send a request on a connection that the server has just closed.
+/// How long to wait for a request's headers. This also limits how long a connection may stay idle.
+///
+/// Go and reqwest clients close idle connections after 90 s. The server waits longer, so that a
+/// client does not send a request on a connection that the server has just closed.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Grace period for in-flight requests at shutdown. It is longer than a write takes, and shorter
-/// than the stop timeout of service managers.
+/// How long in-flight requests may keep running at shutdown. This is enough for a write to finish,
+/// and ends before a service manager such as systemd would kill the agent.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Backoff after `accept` fails, which usually means that file descriptors are exhausted.
@@ -68,7 +73,8 @@ pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future
     Api::new(node).serve(listener.into(), stop).await;
 }
 
-/// The API of one agent, with any number of listeners. Clones share its limits and stop together.
+/// The HTTP API server of an agent. Clone it to serve several listeners. All clones share the
+/// connection limits and shut down together.
 #[derive(Clone)]
 pub struct Api {
     context: Context,
@@ -129,7 +135,8 @@ impl Api {
         connections.shutdown().await;
     }
 
-    /// Accepts connections for ever, up to the limit.
+    /// Runs the accept loop, which never returns. Connections that exceed a connection limit are
+    /// closed.
     async fn accept(&self, listener: &Listener, connections: &mut JoinSet<()>) {
         let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
         loop {
@@ -185,8 +192,9 @@ impl Api {
         }
     }
 
-    /// Counts a new connection for its client address; `None` if that address has too many.
-    /// Connections over a unix socket have no address and count only towards the total.
+    /// Checks a new connection against the per-client connection limit. Returns the permits to hold
+    /// while serving it, or `None` if the client has too many connections. Unix socket clients have
+    /// no IP address and are exempt.
     fn admit(
         &self,
         slot: OwnedSemaphorePermit,
@@ -261,7 +269,8 @@ impl Clients {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a connection, unless the address has reached its limit; 0 is no limit.
+    /// Acquires a permit for one connection from `client`. Returns `None` if the client already has
+    /// `max` connections. A `max` of 0 means no limit.
     fn try_acquire(clients: &Arc<Self>, client: IpAddr, max: usize) -> Option<ClientPermit> {
         let mut counts = clients.lock();
         let count = counts.entry(client).or_default();

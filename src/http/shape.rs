@@ -1,4 +1,4 @@
-//! JSON types for Consul's API, and the conversion of this program's types to it.
+//! The JSON types of Consul's API, with conversions from Quorate's internal types.
 //!
 //! The types are shared by the server and the client. Field names and order match Consul.
 
@@ -60,7 +60,8 @@ impl From<&Member> for MemberJson {
     }
 }
 
-/// Builds a member's `Tags`: those that Consul clients read, plus Quorate's own `cluster` tag.
+/// Builds a member's `Tags` map. It contains the tags that Consul clients rely on, and an extra
+/// `cluster` tag.
 fn tags(says: &Announcement) -> BTreeMap<String, String> {
     let mut tags: BTreeMap<&str, String> = BTreeMap::from([
         ("dc", says.datacenter.to_string()),
@@ -125,14 +126,15 @@ pub struct SelfConfigJson {
     pub revision: String,
     /// Whether the agent is a server.
     pub server: bool,
-    /// The version of Consul's API that is implemented. Nomad and other programs check it.
+    /// The Consul version whose API this agent implements. Programs such as Nomad check this field.
     pub version: String,
     /// Always empty, to keep builds reproducible.
     pub build_date: String,
 }
 
 impl SelfJson {
-    /// Converts the description of an agent. `member` is the agent as gossip sees it.
+    /// Builds the response of `/v1/agent/self`. `member` is this agent's own entry in the member
+    /// list.
     pub(super) fn new(own: Own, member: &Member) -> Self {
         let datacenter = own.says.datacenter.to_string();
         Self {
@@ -309,7 +311,7 @@ pub struct RaftServerJson {
     pub address: String,
     /// Whether it is the leader.
     pub leader: bool,
-    /// The version of the raft protocol that Consul reports.
+    /// The raft protocol version. For compatibility, this is the value that Consul would report.
     pub protocol_version: String,
     /// Whether it is a voter.
     pub voter: bool,
@@ -318,7 +320,7 @@ pub struct RaftServerJson {
 }
 
 impl RaftConfigurationJson {
-    /// Converts a configuration. `members` supplies the node ids.
+    /// Converts a raft configuration to JSON. Each server's node id is looked up in `members`.
     pub(super) fn new(configuration: RaftConfiguration, members: &[Member]) -> Self {
         let servers = configuration.peers.into_iter();
         Self {

@@ -13,8 +13,8 @@ use tokio::task::AbortHandle;
 /// Maximum number of connections served concurrently.
 const SERVED_MAX: usize = 64;
 
-/// Maximum number of accepted connections that have not sent their header yet. This is four times
-/// the number served concurrently, and still uses few file descriptors.
+/// Maximum number of accepted connections that have not sent their header yet. The limit is four
+/// times `SERVED_MAX`, which is still a small number of file descriptors.
 const SILENT_MAX: usize = 256;
 
 /// The limit on all accepted connections.
@@ -25,8 +25,8 @@ pub(super) const STREAMS_MAX: usize = SILENT_MAX + 2 * SERVED_MAX;
 pub(super) struct Slots {
     permits: Arc<Semaphore>,
     next: AtomicU64,
-    /// The connections that have not sent their header, by sequence number, so the oldest comes
-    /// first.
+    /// The connections that have not sent their header yet. The key is a sequence number, so the
+    /// first entry is the oldest connection.
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
 }
 
@@ -63,8 +63,8 @@ impl Slots {
         }
     }
 
-    /// Stores the handle that aborts a slot's connection task, unless the slot was already
-    /// released.
+    /// Stores the abort handle of the task that serves connection `number`, so that the connection
+    /// can be closed if it never sends a header. Does nothing if the slot was already released.
     pub(super) fn set_task(&self, number: u64, by: AbortHandle) {
         if let Some(place) = self.silent().get_mut(&number) {
             *place = Some(by);

@@ -54,7 +54,7 @@ pub(crate) async fn run_listener(
     }
 }
 
-/// Runs the push/pulls that the state machine requests, until `stop` is signalled.
+/// Runs the member list exchanges that arrive on `calls`, until `stop` is signalled.
 pub(crate) async fn run_calls(
     driver: Arc<Driver>,
     mut calls: mpsc::Receiver<Call>,

@@ -1,10 +1,12 @@
 //! The gossip state machine, which ties together the member table, admission and the failure
 //! detector.
 //!
-//! Its inputs are datagrams, member lists and the current time. Its outputs are datagrams,
-//! push/pull requests and member list updates. Each method is one atomic step, so the bootstrap
-//! never sees a partly merged list. It uses no tasks, sockets or clocks, so tests can run many
-//! instances in virtual time.
+//! The machine takes datagrams, peers' member lists and the current time. It produces datagrams,
+//! requests to exchange member lists, and member list updates.
+//!
+//! Each method is one atomic step, so the code that bootstraps a cluster never sees a partly merged
+//! list. The machine uses no tasks, sockets or clocks, so tests can run many instances in virtual
+//! time.
 
 mod push_pull;
 mod report;
@@ -40,15 +42,16 @@ use super::wire::{
 };
 use crate::types::{Announcement, ClusterId, Member};
 
-/// How long a leaving agent gossips its intent to leave before it declares itself down: four gossip
-/// rounds of 20 ms. Clusters of more than two members wait longer.
+/// How long an agent waits between announcing that it will leave and declaring itself down. This
+/// allows four gossip rounds of 20 ms. The agent waits longer if the cluster has more than two
+/// members.
 const LEAVE_WAIT: Duration = Duration::from_millis(80);
 
 /// The extra time, one gossip round, that a leaving agent waits for each doubling of the cluster
 /// size.
 const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 
-/// What the driver has to do between `begin_leave` and `finish_leave`.
+/// What the caller of `begin_leave` must do before it calls `finish_leave`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeavePlan {
     /// A member to tell over TCP that this agent is leaving, in case all datagrams are lost.
@@ -103,7 +106,8 @@ impl Machine {
         })
     }
 
-    /// Applies `change`, runs the work that it queued, and collects the effects for the driver.
+    /// Runs `change`, and then any follow-up work that `change` queued. The resulting I/O, such as
+    /// datagrams to send, is collected in `self.effects`.
     fn step<T>(&mut self, now: Instant, change: impl FnOnce(&mut Self) -> T) -> T {
         self.table.lock().set_now(now);
         let result = change(self);
@@ -267,8 +271,9 @@ impl Machine {
         });
     }
 
-    /// Ends the startup phase in which member lists from other agents are set aside. The lists set
-    /// aside so far are merged only if this agent's own joins have not found a cluster.
+    /// Starts accepting member lists from other agents. During startup, such lists are set aside.
+    /// They are merged now, unless this agent has already found a cluster through its own join
+    /// addresses.
     pub(crate) fn open(&mut self, now: Instant) {
         self.push_pull(now, |mut it| it.merge_deferred());
     }

@@ -27,7 +27,8 @@ pub(crate) struct PushPull<'a> {
 }
 
 impl PushPull<'_> {
-    /// Merges the member list of an incoming request, or returns the response that declines it.
+    /// Merges the member list that a peer sent in its request. If the list is not merged, `Err`
+    /// holds the response to send back.
     pub(super) fn accept(mut self, theirs: MemberList) -> Result<(), Message> {
         let (list, cluster) = (&self.table.list, theirs.from.says.cluster);
         if self.phase != Phase::Member {
@@ -43,8 +44,8 @@ impl PushPull<'_> {
             .admission
             .defer(list, theirs)
             .ok_or(Message::Deferred)?;
-        // Remember the caller's cluster, unless this agent has already found a different one.
-        // Remembering both would make this agent join neither.
+        // Remember the peer's cluster, unless this agent has already found a different cluster. An
+        // agent that knows of two clusters joins neither.
         if list.cluster().is_none() || list.cluster() == cluster {
             self.admission.meet(self.now, list, &theirs.from);
         }
@@ -74,8 +75,9 @@ impl PushPull<'_> {
         }
     }
 
-    /// Handles the response to a member list exchange that is not a join. If this agent is still
-    /// trying its join sources (such as `retry_join`), the list may be set aside to merge later.
+    /// Handles a peer's response in a background exchange of member lists, as opposed to a join.
+    /// While this agent is still trying its own join addresses, the peer's list may be set aside to
+    /// merge later.
     pub(crate) fn handle_or_defer(self, addr: SocketAddr, answer: Message) -> Outcome {
         let Message::List(list) = answer else {
             return self.handle_response(addr, answer);
@@ -90,8 +92,8 @@ impl PushPull<'_> {
     pub(super) fn merge_deferred(&mut self) {
         for list in self.admission.open(&self.table.list) {
             self.admission.meet(self.now, &self.table.list, &list.from);
-            // Ignore the error: `merge` has already reported the conflict, and the list's sender is
-            // no longer connected.
+            // The error can be ignored. `merge` has already reported the conflict, and the peer
+            // cannot be told because its connection is closed.
             drop(self.merge(list));
         }
     }

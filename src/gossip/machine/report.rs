@@ -20,12 +20,15 @@ use crate::gossip::wire::Mismatch;
 use crate::host::{LogLimiter, Refusal};
 use crate::types::{NodeId, NodeName, Reason};
 
-/// A warning about blocked UDP is logged if a suspect passes this many TCP checks within a minute.
-/// Ordinary packet loss stays below the threshold: at 10% loss, a member is suspected about three
-/// times a minute.
+/// The threshold for warning that UDP may be blocked: one member misses a UDP probe but answers
+/// over TCP this many times in a minute.
+///
+/// Ordinary packet loss stays below the threshold. At 10% loss, this happens about three times a
+/// minute.
 const TCP_ONLY_WARNING: usize = 8;
 
-/// Maximum number of successful TCP checks remembered, across all suspects.
+/// Maximum length of `Report::tcp_only`, which records each time that a member missed a UDP probe
+/// but answered over TCP.
 const TCP_ONLY_KEPT: usize = 64;
 
 /// The key for log rate limiting. Events with the same key are logged at most once a minute.
@@ -79,8 +82,10 @@ impl Report {
     }
 
     /// Reports a datagram from another cluster, and schedules a member list exchange to learn the
-    /// sender's name. The exchange is skipped if this agent has no cluster id yet: it would learn
-    /// of a second cluster, and an agent that knows of two clusters joins neither.
+    /// sender's name.
+    ///
+    /// An agent without a cluster id skips the exchange. The exchange would introduce it to a
+    /// second cluster, and an agent that knows of two clusters joins neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());
         let has_no_cluster = ours.cluster.is_none();

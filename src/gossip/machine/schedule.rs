@@ -15,19 +15,21 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
 
-/// For this long after a member fails, a reconnect may be attempted at every tick, so that the
-/// cluster recovers within 10 s after a partition ends.
+/// How long a member's failure counts as recent. The agent tries to reconnect to a recently failed
+/// member every second, so that the cluster recovers within 10 s after a partition ends.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
 /// Members that have been down for longer than `RECENT_FAILURE` are retried only once in this many
 /// ticks. A tick is one second.
 const SLOW_TICKS: u64 = 10;
 
-/// The largest cluster that exchanges member lists at the configured interval. Up to 64 members the
-/// interval is doubled, up to 128 tripled, and so on (memberlist's `pushPullScaleThreshold`).
+/// The cluster size above which member lists are exchanged less often. The configured interval is
+/// doubled for 33 to 64 members, tripled for 65 to 128, and so on. This is memberlist's
+/// `pushPullScaleThreshold`.
 const PUSH_PULL_SCALE: usize = 32;
 
-/// Minimum interval between push/pulls with the same unknown or conflicting agent ([`FollowUps`]).
+/// When this agent hears from an unknown or conflicting agent, it follows up by exchanging member
+/// lists ([`FollowUps`]). This is the minimum interval between follow-ups to one address.
 const FOLLOW_UP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Maximum number of push/pulls with unknown or conflicting agents per `FOLLOW_UP_INTERVAL`.

@@ -1,12 +1,12 @@
 //! Tracks *claims*. A claim arises when a member is listed as alive at one address, and a newer
 //! process announces the same node id from another address.
 //!
-//! Either the member has moved, or its data directory was copied and both processes run. So the
-//! announcement waits until the known process is found to be down (ADR 11).
+//! Either the member has moved, or its data directory was copied and both processes are running.
+//! The new process is therefore not admitted until the old process is found to be down (ADR 11).
 //!
-//! A restarted agent has an empty member list, and would accept whichever of the two processes it
-//! heard from first. It therefore remembers each member's *home*, the address that the member had
-//! before the restart, and probes that address first.
+//! When this agent restarts, its member list is empty, so it would admit whichever process it heard
+//! from first. To prevent that, the agent remembers each member's address across restarts. It
+//! probes this *home* address before it admits the member at any other address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,17 +18,19 @@ use crate::gossip::call::Call;
 use crate::gossip::wire::Record;
 use crate::types::{Announcement, ClusterId, NodeId};
 
-/// How long an announcement from a member's new address stays valid after it was last received.
-/// This leaves time to detect that the process at the old address is hung (`Tuning::hung`). It is
-/// short enough that a duplicate process that has stopped is not admitted later.
+/// How long a claim stays valid after it was last received. A claim is an announcement that uses a
+/// live member's node id from a new address.
+///
+/// This is long enough to detect a hung process at the old address (`Tuning::hung`). It is also
+/// short enough that a duplicate process is not admitted long after it has stopped.
 const CLAIM_TTL: Duration = Duration::from_secs(10);
 
-/// How long to wait for the probe of a member's previous address. Three times the probe's own
-/// timeout, because the probe may be queued.
+/// How long to delay admitting a member at a new address while its old address is probed. The probe
+/// may wait in a queue, so this is three times the probe's timeout.
 const OLD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Announcements from a member's new address, held until the member is known to be gone from its
-/// previous address. Also holds the previous addresses that have not been probed yet.
+/// Tracks members that appear to have changed address. An announcement from the new address waits
+/// here until the member is known to be gone from the old address.
 #[derive(Debug, Default)]
 pub(crate) struct Claims {
     /// For each member, the newest announcement from its new address, and when it arrived.
@@ -52,8 +54,10 @@ impl Claims {
         self.homes.remove(&node_id);
     }
 
-    /// Whether to hold an announcement back because the member had a different address before this
-    /// agent restarted. That old address is probed first; this queues the probe if necessary.
+    /// Returns whether the announcement `says` must wait for a probe of the member's old address.
+    ///
+    /// This applies if the member had a different address before this agent restarted. The first
+    /// call for such a member adds the probe to `calls`.
     pub(super) fn waits_for_old_address(
         &mut self,
         now: Instant,
@@ -70,8 +74,8 @@ impl Claims {
         now.saturating_duration_since(*home.called.get_or_insert(now)) < OLD_ADDRESS_TIMEOUT
     }
 
-    /// Stores an announcement from a member's new address until the member is gone from its old
-    /// one. Does nothing if a newer announcement for that node id is already stored.
+    /// Stores an announcement from a member's new address, to be applied once the member is gone
+    /// from its old address. Only the newest announcement for each node id is kept.
     pub(crate) fn hold(&mut self, now: Instant, claim: Record) {
         let waiting = self.waiting.get(&claim.says.node_id);
         if waiting.is_none_or(|(known, _)| !known.says.is_newer(&claim.says)) {
@@ -85,9 +89,10 @@ impl Claims {
         (now.saturating_duration_since(arrived) <= CLAIM_TTL).then_some(claim)
     }
 
-    /// The cluster ids in the announcements that are waiting to be admitted. Expired announcements
-    /// count too: they still show that a cluster exists, and forgetting that could let this agent
-    /// bootstrap a second one.
+    /// Returns the cluster ids of the members that are waiting to be admitted at a new address.
+    ///
+    /// Expired entries are included, because they still prove that a cluster exists. Without them,
+    /// this agent might bootstrap a second cluster.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = ClusterId> {
         self.waiting.values().filter_map(|(it, _)| it.says.cluster)
     }

@@ -52,8 +52,9 @@ impl Entry {
         entry
     }
 
-    /// Returns a copy with a newer announcement from the same process. The address is kept, because
-    /// it cannot change without a restart.
+    /// Returns a copy of this entry with its announcement replaced by `says`, which must come from
+    /// the same process. The old address is kept, because a running process cannot change its
+    /// address.
     pub(super) fn with(&self, mut says: Announcement) -> Self {
         says.gossip_addr = self.says.gossip_addr;
         let says = Arc::new(says);
@@ -83,8 +84,9 @@ impl Entry {
         self.state == foca::State::Down
     }
 
-    /// Whether this member is live and `says` comes from another process that uses its node id at a
-    /// different address. A new process at the same address is just a restart.
+    /// Returns whether `says` comes from a second process that competes for this member's node id.
+    /// That requires the member to be live and the addresses to differ. A new process at the same
+    /// address is just a restart.
     pub(crate) fn is_claimed_by(&self, says: &Announcement) -> bool {
         !self.is_down()
             && says.generation != self.says.generation
@@ -116,9 +118,10 @@ impl Entry {
         })
     }
 
-    /// Converts the entry to a push/pull record. The downtime is rounded up to whole seconds. If it
-    /// were rounded down, each agent would keep the member slightly longer than the sender did, and
-    /// the member would never expire.
+    /// Converts the entry to the form that is sent to peers in a member list.
+    ///
+    /// The member's downtime is rounded up to whole seconds. Rounding down would lose a little
+    /// downtime each time agents pass the record on, so the member might never expire.
     pub(super) fn record(&self, now: Instant) -> Record {
         let down_for = self.down_for(now);
         let begun = u64::from(down_for.subsec_nanos() > 0);
@@ -150,7 +153,8 @@ impl Entry {
         }
     }
 
-    /// Adds the time for which the member was down before this agent learned of it.
+    /// Records that the member had already been down for `down_for_s` seconds when this agent first
+    /// heard of it.
     pub(super) fn backdate(&mut self, down_for_s: u32) {
         self.down_before = Duration::from_secs(u64::from(down_for_s));
     }

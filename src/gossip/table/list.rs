@@ -12,7 +12,8 @@ use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, NodeNa
 pub(crate) struct List {
     own: Arc<Announcement>,
     entries: BTreeMap<NodeId, Entry>,
-    /// An index by lower-case name, so that merging a large list needs no scan per member.
+    /// Indexes the members by lower-case name. Without the index, merging a peer's list would scan
+    /// all entries once per member.
     names: BTreeSet<(String, NodeId)>,
     cluster: Option<ClusterId>,
     is_changed: bool,
@@ -37,8 +38,8 @@ impl List {
         &self.own
     }
 
-    /// The cluster whose members are admitted: this agent's own cluster or, if it has none yet, the
-    /// cluster of the other members in the list.
+    /// Returns the cluster that this list accepts members from. This is normally the agent's own
+    /// cluster. If the agent has no cluster id yet, the id is taken from the other listed members.
     pub(crate) const fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
@@ -58,8 +59,8 @@ impl List {
             .filter(|entry| entry.says.node_id != self.own.node_id && !entry.is_down())
     }
 
-    /// The entries that users see. Omits members marked for removal (pruned), and down clients
-    /// whose name a newer member has taken.
+    /// Returns the entries to show to users. Members that are marked for removal are hidden. A
+    /// client that is down is also hidden if a newer member has the same name.
     pub(crate) fn visible(&self) -> impl Iterator<Item = &Entry> {
         self.iter()
             .filter(|entry| !entry.is_pruned() && !self.is_replaced(entry))
@@ -85,7 +86,8 @@ impl List {
         })
     }
 
-    /// The members with the same name and another node id, alive or not.
+    /// Returns the other members that have the same node name as `says`, including members that are
+    /// down.
     pub(super) fn same_name(&self, says: &Announcement) -> impl Iterator<Item = &Entry> {
         let (name, own_id) = name_key(says);
         self.names
@@ -94,10 +96,11 @@ impl List {
             .filter_map(|(_, node_id)| self.get(*node_id))
     }
 
-    /// Whether `entry` is a client that is down and has been replaced by a newer member with the
-    /// same name. A client without a persistent disk gets a new node id at each start, but users
-    /// regard it as the same node. A server never counts as replaced, because it may be a missing
-    /// raft voter.
+    /// Returns whether `entry` is a client that is down, and a newer member now has its name.
+    ///
+    /// A client without a persistent disk gets a new node id at each start, but to users it is
+    /// still the same node. A server never counts as replaced, because raft may still list it as a
+    /// voter.
     fn is_replaced(&self, entry: &Entry) -> bool {
         let started = |entry: &Entry| (entry.says.generation, entry.says.node_id);
         let is_later = |other: &Entry| {

@@ -1,8 +1,9 @@
 //! The member table: applies announcements, leave intents and failure detector results to the
 //! member list.
 //!
-//! It does no I/O and reads no clock. The failure detector learns only of members that passed the
-//! admission rules, so a member of another cluster is never probed.
+//! The table does no I/O and reads no clock. It tells the failure detector about a member only
+//! after the member passes the checks in `rules`. Members of other clusters are therefore never
+//! probed.
 
 mod claims;
 mod entry;
@@ -53,9 +54,11 @@ pub(crate) struct Pending {
     pub(crate) refute: bool,
 }
 
-/// The member table, shared between the state machine and the message codec that foca owns. Only
-/// one thread runs the state machine at a time, so the lock is never contended. Do not hold the
-/// lock while calling foca, because the codec takes it too.
+/// A shared handle to the member table. The gossip state machine holds one clone, and the message
+/// codec inside foca (the SWIM library) holds another.
+///
+/// Do not call foca while holding the lock, because the codec takes the lock too. The lock is never
+/// contended, because only one thread runs the state machine at a time.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedTable(Arc<Mutex<Table>>);
 
@@ -69,7 +72,8 @@ impl SharedTable {
     }
 }
 
-/// The member list, the announcements held back from it, and the work queued by its changes.
+/// Applies gossip updates to the member list. Also stores announcements that cannot be applied yet,
+/// and follow-up work such as broadcasts.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) list: List,
@@ -107,8 +111,10 @@ impl Table {
         self.list.iter().map(|entry| entry.record(self.now))
     }
 
-    /// Replaces this agent's announcement. If it carries a cluster id, prunes any members of other
-    /// clusters that were admitted before this agent had a cluster.
+    /// Replaces this agent's own announcement.
+    ///
+    /// An agent without a cluster id may have admitted members of some other cluster. Once `says`
+    /// has a cluster id, such members are marked for removal.
     pub(crate) fn set_own(&mut self, says: Announcement) {
         let (node_id, ours) = (says.node_id, says.cluster);
         if let Some(own) = self.list.get(says.node_id) {
@@ -134,7 +140,8 @@ impl Table {
         self.upsert(Record::alive(says, renewal))
     }
 
-    /// Applies a record from a push/pull. On a conflict, the member list is unchanged.
+    /// Applies one record of a peer's member list. If the record causes a conflict, the local list
+    /// is unchanged.
     pub(crate) fn apply_record(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (identity, intent, down_for_s) = (record.identity(), record.intent, record.down_for_s);
         let member = foca::Member::new(identity, record.incarnation, record.state);
@@ -175,13 +182,15 @@ impl Table {
         Update::New
     }
 
-    /// Stores an announcement if it is newer than the known one and it passes the admission rules.
+    /// Stores the announcement in `record`, provided that it is newer than the stored announcement
+    /// and passes the checks in `rules`.
     fn upsert(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (says, own) = (&record.says, self.list.own());
         let is_up = record.state != State::Down;
         if says.node_id == own.node_id {
-            // An earlier run of this agent may still be alive at its old address, so schedule a
-            // member list exchange with that address to find out.
+            // The record describes an older process with this agent's node id at another address.
+            // Schedule a member list exchange with that address to see whether the process still
+            // runs.
             if says.generation < own.generation && says.gossip_addr != own.gossip_addr && is_up {
                 self.follow_ups.conflicting = Some(says.gossip_addr);
             }
@@ -207,12 +216,12 @@ impl Table {
 
     /// Adds a new member, or replaces the entry of a member that has restarted.
     fn add_process(&mut self, record: Record) {
-        // An agent that restarts with a wiped data directory has its old name and address, but a
-        // new node id. That is the only way in which a duplicate of a live member's name passes
-        // admission. Mark the old entry down now; the failure detector would take seconds.
+        // Mark live members with the same name as down; the failure detector would take seconds to
+        // do so. This happens when an agent restarts with a wiped data directory: it keeps its name
+        // and address, but gets a new node id. All other name clashes were refused earlier.
         //
-        // Skip this if the new member is itself down. Such members are admitted without a name
-        // check, so they prove nothing about who has the name now.
+        // Skip this if the new member is down. Its name was not checked in that case, so the live
+        // member may well be the rightful owner.
         if record.state != State::Down {
             let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
             let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
@@ -222,8 +231,8 @@ impl Table {
         }
         let identity = record.identity();
         let mut entry = Entry::new(record.says, record.renewal);
-        // Keep any stored notice that this member is leaving. It may be about the new process, and
-        // have arrived before that process's announcement.
+        // Keep the old entry's leave intent. Gossip can arrive out of order, so the intent may
+        // already refer to the new process.
         entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
         entry.observe(record.renewal, 0, record.state, self.now);
         self.list.insert(entry);
@@ -232,8 +241,9 @@ impl Table {
             .push(foca::Member::new(identity, 0, record.state));
     }
 
-    /// Whether to pass an update to the failure detector. Updates about this agent are passed only
-    /// if they have to be refuted.
+    /// Returns whether the failure detector needs this update. An update about another member is
+    /// needed if it differs from the stored state. An update about this agent is needed only if it
+    /// says suspect or down, which this agent must refute.
     fn is_news_to_detector(&self, member: &foca::Member<Identity>) -> bool {
         let (node_id, renewal) = (member.id().node_id, member.id().life.renewal);
         self.list.get(node_id).is_some_and(|it| {
@@ -255,8 +265,9 @@ impl Table {
         self.list
             .update(node_id, |it| it.observe(renewal, incarnation, state, now));
         match (was_down, state == State::Down, self.list.get(node_id)) {
-            // A down member is alive again. It sends no new announcement, so check here whether
-            // another member has taken its name in the meantime.
+            // The member was down and is alive again. Another member may have taken its name in the
+            // meantime. Check that here, because no new announcement will arrive to trigger the
+            // usual name check.
             (true, false, Some(entry)) => {
                 let conflict = rules::admit_name(&self.list, &entry.says).err();
                 self.pending.conflicts.extend(conflict.map(|it| *it));
@@ -272,8 +283,8 @@ impl Table {
         self.update_own(|own| own.observe(renewal, 0, state, now));
     }
 
-    /// Returns the live member that has this announcement's node id, if the announcement comes from
-    /// a newer process at a different address.
+    /// Checks whether `says` comes from a newer process that uses a live member's node id at a
+    /// different address. If so, returns the identity of the live member.
     pub(crate) fn claimed(&self, says: &Announcement) -> Option<Identity> {
         let known = self.list.get(says.node_id)?;
         let is_claim = known.is_claimed_by(says) && says.is_newer(&known.says);
@@ -297,8 +308,8 @@ impl Table {
         }
     }
 
-    /// Finishes the probe of a member's previous address. If the member was not found there,
-    /// applies the announcement held from its new address.
+    /// Handles the end of the probe that looked for a member at its old address. If the probe did
+    /// not find the member, the member can now be admitted at its new address.
     pub(crate) fn forget_old_address(&mut self, node_id: NodeId) {
         self.claims.forget_old_address(node_id);
         if self.list.get(node_id).is_none() {
@@ -335,8 +346,9 @@ impl Table {
         self.pending.spread.push(member.node_id);
     }
 
-    /// Marks every down member with this name as left or, with `prune`, for removal from all member
-    /// lists. Returns whether any member has the name, even a live one.
+    /// Marks the members named `name` as left, if they are down. With `prune`, marks them for
+    /// removal from all member lists instead. Returns `false` only if no member, up or down, has
+    /// that name.
     pub(crate) fn force_leave(&mut self, name: &str, prune: bool) -> bool {
         let is_named =
             |it: &Entry| !it.is_pruned() && it.says.name.as_str().eq_ignore_ascii_case(name);

@@ -20,8 +20,8 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
         return refuse(list, ConflictKind::Datacenter, list.own(), says);
     }
     admit_cluster(list, says)?;
-    // If a live member has this node id, refuse an announcement with a different name. Also refuse
-    // one from another process at a different address.
+    // A live member already has this node id. Refuse the announcement if it changes the member's
+    // name, or if it comes from another process at a different address.
     if let Some(known) = list.get(says.node_id).filter(|known| !known.is_down())
         && (!known.says.name.is_same(&says.name) || known.is_claimed_by(says))
     {
@@ -33,9 +33,11 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
     admit_name(list, says)
 }
 
-/// Checks whether the peer in a member list exchange may be admitted. Outdated announcements are
-/// normally ignored as stale gossip, but this one comes straight from a running process. So if a
-/// later start of the same node id is already known, two processes share that id.
+/// Checks whether to admit the peer that this agent is exchanging member lists with.
+///
+/// This is stricter than `admit`, because the peer is certainly running, so `says` cannot be stale
+/// gossip. If the list has a newer process with the peer's node id, two processes share that id,
+/// and the peer is refused.
 pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     if let Some(Entry { says: known, .. }) = list.get(says.node_id) {
         let is_older = says.generation < known.generation;
@@ -48,9 +50,11 @@ pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     admit(list, says, foca::State::Alive)
 }
 
-/// Checks the member list of a peer that has no cluster id. The peer is refused if it lists members
-/// of a cluster other than this agent's, or members of two different clusters. Such a peer would
-/// leak new agents from each cluster into the other.
+/// Checks that a peer without a cluster id does not bridge two clusters, which would leak new
+/// agents from one cluster into the other.
+///
+/// The peer is refused if `others`, its member list, has live members of a foreign cluster or of
+/// two different clusters.
 pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record]) -> Verdict {
     if partner.cluster.is_some() {
         return Ok(());
@@ -94,8 +98,8 @@ fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     if list.own().cluster.is_some() {
         return refuse(list, ConflictKind::Cluster, list.own(), says);
     }
-    // This agent has no cluster id, so `ours` comes from the listed members. Allow the announcing
-    // member to switch clusters if no other member remains in `ours`.
+    // This agent has no cluster id, so `ours` was inferred from the listed members. Accept the new
+    // cluster id only if no member other than the announcer still belongs to `ours`.
     let mut others = list.iter().filter(|it| it.says.node_id != says.node_id);
     let other = others.find(|it| it.says.cluster == ours && it.status() != MemberStatus::Left);
     other.map_or(Ok(()), |other| {
@@ -103,8 +107,10 @@ fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     })
 }
 
-/// Refuses an announcement whose node name another live member already has. A new agent at that
-/// member's own address may take the name, because the old process cannot still be listening there.
+/// Refuses an announcement if another live member already has its node name.
+///
+/// The exception is a new agent at the same address as that member. Two processes cannot listen on
+/// one address, so the old process must be gone.
 pub(super) fn admit_name(list: &List, says: &Announcement) -> Verdict {
     let holder = list.same_name(says).find(|entry| {
         let is_own = entry.says.node_id == list.own().node_id;

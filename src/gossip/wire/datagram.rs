@@ -93,8 +93,10 @@ impl Encryption {
         Some(out)
     }
 
-    /// Validates and decrypts a datagram, and returns its payload. The cluster tag is checked after
-    /// decryption, so that a sender without the key cannot trigger a conflict report.
+    /// Validates and decrypts a datagram, and returns its payload.
+    ///
+    /// The sender's cluster is checked only after decryption. Otherwise, anyone without the key
+    /// could make this agent report a cluster conflict.
     pub(crate) fn open(
         &self,
         cluster: Option<ClusterId>,
@@ -135,8 +137,8 @@ pub(crate) fn has_cluster_tag(datagram: &[u8]) -> bool {
     header.is_some_and(|header| !header.ends_with(&tag(None)))
 }
 
-/// The upper half of the cluster id, or zero for `None`. A real id never yields zero, because this
-/// half contains the UUID version.
+/// Returns the tag that identifies a cluster in a datagram header: the upper 8 bytes of the cluster
+/// id, or zeros for `None`. A real tag is never zero, because those bytes include the UUID version.
 fn tag(cluster: Option<ClusterId>) -> [u8; 8] {
     let bytes = cluster.unwrap_or_default().bits().to_be_bytes();
     bytes.first_chunk().copied().unwrap_or_default()

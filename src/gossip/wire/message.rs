@@ -9,7 +9,8 @@ use crate::gossip::error::GossipError;
 use crate::gossip::keys::{KeyChange, Keys};
 use crate::types::{ClusterId, NodeId};
 
-/// Maximum number of records in a member list: twenty times the largest cluster size measured.
+/// Maximum number of records in a member list. This is twenty times the size of the largest cluster
+/// that has been benchmarked.
 const RECORDS_MAX: usize = 20_000;
 
 /// Maximum size of a keyring response in bytes. Enough for nine keys, or an error that includes a
@@ -47,7 +48,8 @@ pub(crate) struct MemberList {
 }
 
 impl MemberList {
-    /// The cluster of the sender, or else of the first live member that has one.
+    /// Returns the sender's cluster id. If the sender has no cluster id, returns the first id found
+    /// among the live members.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         let mut alive = self
             .others
@@ -74,8 +76,8 @@ pub(crate) enum Message {
     Refused(Box<Conflict>),
     /// Response: the agent is leaving and admits no more members.
     Leaving,
-    /// Response: the agent has set the received member list aside until it has tried the addresses
-    /// that it was itself configured to join.
+    /// Response: the responding agent is still trying its own join addresses. It has set the
+    /// request's member list aside until then.
     Deferred,
     /// A request to read or change the keyring of the member with this node id. Added in Quorate
     /// 0.2.

@@ -1,7 +1,7 @@
 //! The wire format of a network coordinate, which is piggybacked on probe acks.
 //!
-//! It is framed like a [`News`](super::News) item, but starts with a byte that `News` never uses.
-//! Agents of version 0.1 skip such items.
+//! A coordinate is framed like a [`News`](super::News) broadcast, but its first byte is never used
+//! by `News`. Quorate 0.1 agents therefore skip it.
 
 use serde::{Deserialize, Serialize};
 

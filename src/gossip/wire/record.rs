@@ -34,8 +34,8 @@ pub(crate) enum IntentKind {
 pub(crate) struct Intent {
     /// The member that the intent is about.
     pub(crate) node_id: NodeId,
-    /// When the member's process started, and how often it had rejoined. If either has increased
-    /// since, the intent is outdated.
+    /// The member's start time and rejoin count when the intent was created. The intent no longer
+    /// applies once either value increases.
     pub(crate) life: Life,
     /// Why the member leaves.
     pub(crate) kind: IntentKind,
@@ -71,7 +71,8 @@ pub(crate) enum News {
     Intent(Intent),
 }
 
-/// Everything that one member knows of another, as a push/pull carries it.
+/// One entry of the member list that agents exchange over TCP. It holds everything that the sender
+/// knows about that member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The member's latest announcement.

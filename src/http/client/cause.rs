@@ -1,4 +1,5 @@
-//! Client errors. Messages match Consul's and Go's, because users search for them.
+//! Errors of the HTTP client. They are worded like the errors of Consul and Go, so that users can
+//! search for them.
 
 use std::error::Error;
 use std::io;
@@ -87,8 +88,8 @@ pub enum ClientError {
     },
 }
 
-/// Describes the root cause of an error. Connection failures use Go's wording, which users search
-/// for. `socket` is the agent's Unix socket, if one is used.
+/// Describes the root cause of `error`. Connection failures are worded as in Go, so that users can
+/// search for them. `socket` is the path of the agent's Unix socket, or `None` for TCP.
 pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String {
     let mut cause: &dyn Error = error;
     while let Some(inner) = cause.source() {

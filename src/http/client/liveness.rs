@@ -1,9 +1,10 @@
 //! Distinguishes a slow request from a hung agent.
 //!
-//! A short request timeout would not work: a leave, a join or a blocking query can be slow, and the
-//! client doesn't know the agent's `rpc_hold_timeout`. So while a request is pending, the client
-//! periodically sends a trivial probe request. If the probe times out, the agent is considered
-//! hung.
+//! A short request timeout would not work. Leaves, joins and blocking queries can be slow, and the
+//! client does not know how long the agent waits for a leader (`rpc_hold_timeout`).
+//!
+//! Instead, while a request is pending, the client periodically sends a second, trivial request. If
+//! this probe times out, the agent is considered hung.
 
 use std::time::Duration;
 
@@ -19,8 +20,10 @@ pub(super) struct Liveness {
 }
 
 impl Liveness {
-    /// The default timeouts. The probe interval exceeds the 7 s that an agent waits for a leader,
-    /// so most requests end before the first probe. An agent that needs over 4 s to answer a probe
+    /// The default timeouts.
+    ///
+    /// An agent holds a request for up to 7 s while it waits for a leader, so most requests finish
+    /// before the first probe at 8 s. A probe gets 4 s, because an agent that is slower than that
     /// is unusable.
     pub(super) const DEFAULT: Self = Self {
         probe_interval: Duration::from_secs(8),
@@ -32,8 +35,10 @@ impl Liveness {
         self.probe_interval.saturating_add(self.probe_timeout)
     }
 
-    /// Waits for `work`, or returns `None` if the agent is hung. `probe` sends a liveness probe,
-    /// and returns on any response or connection error.
+    /// Awaits `work`, and calls `probe` periodically to check that the agent still responds.
+    /// Returns `None` if a probe times out.
+    ///
+    /// `probe` must complete as soon as it gets any response or a connection error.
     pub(super) async fn with<T>(
         self,
         work: impl Future<Output = T>,

@@ -1,7 +1,7 @@
 //! The HTTP client of the command line.
 //!
-//! It talks to one agent, with one request at a time, and its errors are those of Consul's command
-//! line. It does not read the environment.
+//! The client talks to one agent and sends one request at a time. Its error messages match those of
+//! the Consul CLI. It does not read environment variables.
 
 mod cause;
 mod liveness;
@@ -33,12 +33,14 @@ const ADDRESS_DEFAULT: &str = "127.0.0.1:8500";
 /// Maximum response size in bytes. Large enough to list every key of a reasonably sized KV store.
 const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Connect timeout. It allows for two lost SYN packets, which are resent after 1 and 3 s. It must
-/// be shorter than the hang detection timeout, or an unreachable agent would be reported as hung
+/// The connect timeout. It allows for two lost SYN packets, which are resent after 1 and 3 s.
+///
+/// Keep this below `Liveness::total`. Otherwise, an unreachable agent would be reported as hung
 /// ([`ClientError::Silent`]).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Request timeout for a responsive agent. The slowest request, a graceful leave, takes up to 30 s.
+/// The overall timeout of a request. A hung agent is detected much sooner, by liveness probes. The
+/// slowest request is a graceful leave, which takes up to 30 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A credential, such as an ACL token, that is sent with each request. `Debug` output redacts it.
@@ -231,8 +233,9 @@ impl Client {
         }
     }
 
-    /// Like [`Client::get`], but an empty 404 response is not an error. The caller can use its
-    /// `X-Consul-Index` in a blocking query, to wait for a change.
+    /// Like [`Client::get`], but a 404 response with an empty body counts as success. That response
+    /// still has an `X-Consul-Index` header, so the caller can use a blocking query to wait for the
+    /// missing data.
     ///
     /// # Errors
     /// See [`ClientError`]. Every status except 200 and 404 is an error.
@@ -310,8 +313,8 @@ impl Client {
             path: rest.to_owned(),
         };
         let mut url = Url::parse(&format!("{}{path}", self.base)).map_err(|_not_a_url| wrong())?;
-        // The URL parser resolves `.` and `..`. Reject such a path, as it would address a different
-        // key.
+        // The URL parser resolves `.` and `..` segments, which would send the request to a
+        // different KV key. Fail if parsing changed the path.
         if !url.path().ends_with(&path) {
             return Err(wrong());
         }
@@ -354,8 +357,8 @@ impl Client {
         Ok((status, got))
     }
 
-    /// Sends a request and waits for the response headers. The timeout also covers reading the
-    /// body.
+    /// Sends a request, and returns once the response headers have arrived. The timeout `within`
+    /// keeps running while the caller reads the body.
     async fn begin(
         &self,
         method: Method,
@@ -393,8 +396,8 @@ impl Client {
         })
     }
 
-    /// Probes liveness with a request that an agent can always serve immediately. Returns on any
-    /// response or connection error.
+    /// Checks that the agent still responds, by requesting `/`, which it can always serve
+    /// immediately. Completes on any response or connection error.
     async fn ping(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
     }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use rustls::{ClientConfig, RootCertStore};
 
-/// A placeholder TLS configuration for a plain HTTP client. reqwest requires one, because its TLS
-/// feature is enabled for the cloud discovery providers. It trusts no certificates, so an
-/// accidental `https` request fails.
+/// Returns a placeholder TLS configuration for a client that only uses plain HTTP. The
+/// configuration trusts no certificates, so an accidental `https` request fails.
+///
+/// Cloud discovery needs reqwest's TLS feature, and with that feature every client must have a TLS
+/// configuration.
 ///
 /// # Errors
 /// If this build lacks the necessary cryptography, which no input can cause.

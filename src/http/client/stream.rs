@@ -7,11 +7,11 @@ use reqwest::{Method, Response, StatusCode};
 
 use super::{Client, ClientError, innermost, read, status_error};
 
-/// Stands in for "no timeout": reqwest lets a request override the client's timeout, but not remove
-/// it.
+/// A timeout that in practice never expires. In reqwest, a request can replace the client's timeout
+/// but cannot disable it.
 const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
 
-/// The body of a response with status 200, as it arrives.
+/// The streamed body of a successful (200) response.
 #[derive(Debug)]
 pub(crate) struct Download(Response);
 

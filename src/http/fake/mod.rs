@@ -27,7 +27,8 @@ use crate::types::{
 };
 use crate::why::{Details, Report, Said, ServerWord};
 
-/// A simulated agent: server `s1` of three, with a client `web1`.
+/// A fake agent for tests. It acts as server `s1` in a cluster of three servers and one client,
+/// `web1`.
 #[derive(Debug)]
 pub(crate) struct FakeNode {
     /// Every member; the first is this agent.
@@ -50,13 +51,14 @@ pub(crate) struct FakeNode {
     pub(crate) left: Notify,
     /// The readiness report that `why` returns.
     pub(crate) report: Mutex<Report>,
-    /// The services of the agent. Their checks are not run, and there is no catalogue.
+    /// The services registered with this agent. The fake neither runs their health checks nor syncs
+    /// them to a catalogue.
     pub(crate) services: Services,
     /// Notified when the report changes.
     pub(crate) reports: watch::Sender<()>,
     /// The HTTP API settings.
     pub(crate) http: HttpConfig,
-    /// If true, commands change the state that reads return.
+    /// Whether write commands are applied to `state`, so that later reads see them.
     writes_count: AtomicBool,
     /// The index of the latest write, and the state.
     state: watch::Sender<(u64, State)>,
@@ -130,7 +132,7 @@ impl FakeNode {
         });
     }
 
-    /// From now on, commands change the state that reads return.
+    /// Makes the fake apply write commands from now on, so that later reads see them.
     pub(crate) fn applies_writes(&self) {
         self.writes_count.store(true, Ordering::Release);
     }

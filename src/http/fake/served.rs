@@ -11,7 +11,8 @@ use super::FakeNode;
 use crate::config::HttpConfig;
 use crate::http::Node;
 
-/// The API of a simulated agent, served on a free port of loopback until it is dropped or stopped.
+/// A test server for the HTTP API of a fake agent. It listens on a free loopback port until it is
+/// dropped or stopped.
 #[derive(Debug)]
 pub(crate) struct Served {
     /// The agent that backs the API.

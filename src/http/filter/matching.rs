@@ -5,8 +5,8 @@ use serde_json::Value;
 use super::{Expression, FilterError, Match, Test};
 use crate::types::parse_switch;
 
-/// Fields that a service's JSON omits when they are empty. A filter that selects such an omitted
-/// field sees null instead of failing.
+/// The fields that are left out of a service's JSON when they are empty. Filtering on a missing
+/// field is normally an error, but these fields evaluate to null.
 const OMITTED: [&str; 9] = [
     "DestinationServiceName",
     "Native",
@@ -41,14 +41,14 @@ impl Expression {
 }
 
 impl Match {
-    /// Resolves the selector from segment `depth` onwards, and tests the value found. A list of
-    /// objects matches if any element does.
+    /// Follows the field path `self.selector[depth..]` into `value`, and tests the value at the end
+    /// of the path. If the path leads through a list, one matching element is enough.
     fn matches(&self, value: &Value, depth: usize) -> Result<bool, FilterError> {
         let Some(name) = self.selector.get(depth) else {
             return Ok(self.test_value(value)? != self.is_negated);
         };
-        // The result if the selector names a missing map key: `is empty` is true and every other
-        // test is false. A negated operator inverts that.
+        // Precompute the result for a map key that does not exist. Only `is empty` matches a
+        // missing key. Negation inverts the result, so `!=` matches too.
         let missing = Ok(matches!(self.test, Test::IsEmpty) != self.is_negated);
         match (value, value.get(name)) {
             (_, Some(inner)) => self.matches(inner, depth + 1),

@@ -1,11 +1,12 @@
 //! Filter expressions, as in `?filter=Status == 4 and Name matches "^web"`.
 //!
-//! The language is that of go-bexpr. Selectors name fields in the JSON of the response. Operators
-//! are `==`, `!=`, `in`, `contains`, `is empty` and `matches`, which can be negated by `not`.
-//! Expressions are joined by `and` and `or`, and grouped by parentheses. Values may be written
-//! without quotes. A value that is compared with a number must be a number. The length and nesting
-//! of an expression are limited, and so is the compiled size of its regular expressions: matching
-//! may take one step for each character and each state of the expression.
+//! The language is that of go-bexpr. A *selector*, such as `Name`, is the path of a field in the
+//! JSON response. The operators are `==`, `!=`, `in`, `contains`, `is empty` and `matches`.
+//! Expressions can be combined with `not`, `and`, `or` and parentheses. Quotes around values are
+//! optional. A numeric field can only be compared with a number.
+//!
+//! The length and nesting depth of a filter are limited. So is the compiled size of its regular
+//! expressions, because matching time grows with that size times the length of the input.
 
 mod lexer;
 mod matching;
@@ -25,16 +26,18 @@ const DEPTH_MAX: usize = 32;
 /// Maximum number of regular expressions in a filter, well above what real filters need.
 const PATTERNS_MAX: usize = 16;
 
-/// Maximum total size of a filter's compiled regular expressions, in bytes. Each gets an equal
-/// share. The limit keeps matching under a millisecond per member, and still fits a pattern that
-/// lists a hundred nodes.
+/// Maximum total size of a filter's compiled regular expressions, in bytes. The budget is split
+/// equally among the expressions.
+///
+/// At this size, testing one cluster member takes under a millisecond, and a pattern can still list
+/// a hundred node names.
 const PATTERNS_BYTES: usize = 32 * 1024;
 
 /// Maximum number of capture groups in a regular expression, counting the whole match as one.
 /// Matching needs memory proportional to the number of groups times the number of automaton states.
 const GROUPS_MAX: usize = 32;
 
-/// Why an expression is invalid, or does not fit the objects that it is applied to.
+/// An error from parsing a filter, or from applying it to an object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FilterError {
     #[error("expression is too long: {0} bytes, at most {BYTES_MAX} bytes are allowed")]

@@ -124,8 +124,8 @@ impl Parser {
             .is_some()
     }
 
-    /// Compiles a regular expression. Its compiled size has to be limited, because short
-    /// expressions such as `a{60000}` can be huge.
+    /// Compiles a regular expression, with a limit on the compiled size. Even a short pattern such
+    /// as `a{60000}` can compile to a huge automaton.
     fn pattern(&mut self) -> Result<Regex, FilterError> {
         let pattern = self.value()?;
         let mut builder = RegexBuilder::new(&pattern);

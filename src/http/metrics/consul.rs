@@ -1,4 +1,5 @@
-//! The gauges that dashboards and alerts for Consul use, under Consul's names without the prefix.
+//! Gauges that keep existing Consul dashboards and alerts working. The names here are Consul's,
+//! minus the `consul.` prefix.
 
 use super::Gauge;
 use crate::http::node::{Node, Own};

@@ -76,9 +76,11 @@ impl Metrics {
         lines.join("\n") + "\n"
     }
 
-    /// Formats one statsd line per value. For a statsd server that supports tags, `tags` holds the
-    /// configured tags, and a gauge's labels are added to them. With `None`, labels are appended to
-    /// the metric name, as in Consul.
+    /// Formats the metrics as statsd lines, one per value.
+    ///
+    /// If the statsd server supports tags, pass the configured tags in `tags`. A gauge's labels are
+    /// then sent as additional tags. If `tags` is `None`, the labels are appended to the metric
+    /// name, as in Consul.
     pub(crate) fn statsd(&self, tags: Option<&[String]>) -> Vec<String> {
         let line = |name: &str, value: String, mut all: Vec<String>| {
             all.extend_from_slice(tags.unwrap_or_default());
@@ -103,8 +105,8 @@ impl Metrics {
             let last = it.values.last_interval()?;
             let value = match it.series.kind {
                 Kind::Counter => format!("{}|c", last.count),
-                // Only the mean is sent. A sample rate of 1/count makes the server count it once
-                // per event.
+                // Send the mean instead of every sample. With a sample rate of `1/count`, the
+                // statsd server treats this one line as `count` samples.
                 Kind::Timer => format!("{}|ms|@{}", last.mean(), f64::from(last.count).recip()),
             };
             Some(line(&it.name, value, Vec::new()))

@@ -15,7 +15,7 @@ use crate::why::Report;
 /// The sections of the `quorate info` output whose numeric values are exported as gauges.
 const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
 
-/// The current values of all metrics that the settings allow.
+/// A snapshot of the agent's metrics, without those that the configuration filters out.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     gauges: Vec<Gauge>,
@@ -89,9 +89,11 @@ impl Gauge {
     }
 }
 
-/// Builds the `quorate.*` gauges. `quorate.why` has one series for each [`Reason`] why an agent may
-/// be ready or not. The current reason has the value 1. All others are exported as 0, so that an
-/// alert can refer to a reason that has not occurred yet.
+/// Builds the `quorate.*` gauges.
+///
+/// `quorate.why` tells why the agent is or is not ready, with one series per [`Reason`]. The
+/// current reason has the value 1. The other reasons are exported as 0, so that an alert can refer
+/// to a reason that has not occurred yet.
 fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
     let reasons = Reason::ALL.iter().map(|reason| {

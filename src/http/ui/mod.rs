@@ -1,7 +1,8 @@
 //! The web UI: one HTML document with inline style and script, served at `ui_config.content_path`.
 //!
-//! The page gets all data from the API. Its security policy allows the browser to run only this
-//! script and to connect only to this agent, and never to interpret text as HTML.
+//! The page fetches all its data from the HTTP API. Its Content Security Policy lets the browser
+//! run only the inline script and connect only to this agent. The policy also stops the script from
+//! inserting strings as HTML.
 
 use std::fmt::Write as _;
 
@@ -51,8 +52,8 @@ pub(super) struct Page {
     is_on: bool,
     /// The URL path of the page, with a leading and a trailing slash.
     path: String,
-    /// The HTML document, split into `head` and `tail`. Each request inserts its `data-` attributes
-    /// between the two.
+    /// The HTML document is stored in two parts, `head` and `tail`. When the page is served,
+    /// `data-` attributes that depend on the request are inserted between them.
     head: String,
     tail: String,
     /// HTML attributes that are the same for every request: label and datacenter.
@@ -84,7 +85,7 @@ impl Page {
         }
     }
 
-    /// Answers a request for a path outside the API; `None` if it is not for the page.
+    /// Handles a request for the web UI. Returns `None` if the path does not belong to the UI.
     pub(super) fn answer(&self, request: &Request) -> Option<Response<Body>> {
         let path = request.uri().path();
         if path.starts_with("/v1/") {
@@ -109,8 +110,8 @@ impl Page {
         })
     }
 
-    /// Redirects the browser to the page. The location is relative, to preserve a reverse proxy's
-    /// path prefix.
+    /// Redirects the browser to the web UI. The `Location` is relative, so that it also works
+    /// behind a reverse proxy that adds a path prefix.
     fn redirect(&self, from: &str) -> Response<Body> {
         let path = self.path.trim_start_matches('/');
         let to = if from == "/" {

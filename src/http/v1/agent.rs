@@ -54,8 +54,8 @@ pub(in crate::http) async fn reload(context: Context, _request: ApiRequest) -> H
 /// Joins another agent, whose address is given in the URL path.
 pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
     match context.node.join(&request.rest).await {
-        // Report success for a join to this agent's own address, as Consul's clients expect.
-        // `quorate join` passes `?others` to get the error instead.
+        // Consul's clients expect success when an agent is told to join itself, so hide this error.
+        // `quorate join` wants the error, and asks for it with `?others`.
         Err(NodeError::Failed(text))
             if text.ends_with(OWN_ADDRESS) && !request.params.has("others") =>
         {
@@ -65,9 +65,11 @@ pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> Hand
     }
 }
 
-/// Leaves the cluster. With `?force`, leaves even if the remaining servers would have no quorum.
-/// The response body is empty, as in Consul, unless `?stages` requests one line per step. The leave
-/// runs in its own task, so that it completes even if the client disconnects.
+/// Makes this agent leave the cluster. With `?force`, it leaves even if the remaining servers would
+/// lose quorum.
+///
+/// The response body is empty, as in Consul. With `?stages`, it lists the steps taken, one per
+/// line. The work runs in a separate task, so it completes even if the client disconnects.
 pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> HandlerResult {
     let force = request.params.has("force");
     let leaving = tokio::spawn(async move { context.node.leave(force).await });

@@ -74,8 +74,8 @@ pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> Ha
     update_ttl(&context, &id, status, &output).await
 }
 
-/// Sets the state of a TTL check. If the update must reach the catalogue immediately, for example
-/// because the state changed, also waits for that write.
+/// Sets the status of a TTL check. Some updates, such as a change of status, are written to the
+/// catalogue immediately. In that case, the reply waits for the write.
 async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
     if services.update_ttl(id, status, text).await? {
@@ -117,7 +117,8 @@ pub(in crate::http) async fn health_by_name(
     }
 }
 
-/// The health of a service, with its checks and those of the node.
+/// Computes the overall health of `service` from its own checks and the node-level checks. Returns
+/// the status and the JSON for the response.
 fn health(
     context: &Context,
     service: &Service,
@@ -138,7 +139,8 @@ fn health(
     )
 }
 
-/// The status code for a health state, so that a load balancer can act on it.
+/// Maps a service's health to an HTTP status code, so that load balancers can use the endpoint as a
+/// health check.
 const fn status(aggregated: AggregatedStatus) -> StatusCode {
     match aggregated {
         AggregatedStatus::Health(Health::Passing) => StatusCode::OK,
@@ -149,8 +151,8 @@ const fn status(aggregated: AggregatedStatus) -> StatusCode {
     }
 }
 
-/// Replies with the full health details or, if plain text is requested, with only the name of the
-/// health state, such as `passing`.
+/// Builds the response to a service health request. By default, the body is JSON with all details.
+/// If the client asked for plain text, the body is just the status, such as `passing`.
 fn answer<T: serde::Serialize>(
     request: &ApiRequest,
     aggregated: &str,

@@ -103,8 +103,8 @@ async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> 
     Ok(reply_after_sync(services).await)
 }
 
-/// Waits until changes to this agent's services and checks reach the catalogue. An error is not
-/// reported to the client, because the agent will retry the write.
+/// Replies once this agent's services and checks have been written to the catalogue. If the write
+/// fails, the client still gets a success response, because the agent retries later.
 pub(super) async fn reply_after_sync(services: &Services) -> Reply {
     if let Err(error) = services.synced().await {
         error!(target: "agent.http", %error, "failed to sync changes");

@@ -62,7 +62,7 @@ pub(in crate::http) async fn health(context: Context, request: ApiRequest) -> Ha
     }
 }
 
-/// Server health with the ids of the leader and the voters.
+/// Returns the health of each server, and says which servers are the leader and the voters.
 pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
     let report = context.node.autopilot().await?;
     Reply::json(&request.params, &AutopilotStateJson::from(report))

@@ -1,4 +1,4 @@
-//! `/v1/catalog/`: nodes and services, as agents and other programs registered them.
+//! `/v1/catalog/`: reads and writes the cluster-wide registry of nodes and services.
 
 use std::collections::BTreeMap;
 
@@ -86,7 +86,7 @@ pub(in crate::http) fn has_meta(node: &CatalogNode, wanted: &[(String, String)])
     wanted.all(|(name, value)| meta.get(name) == Some(value))
 }
 
-/// The names of all services with the tags of their instances.
+/// Lists all services. The response maps each service name to the tags of that service's instances.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     if request.params.non_empty("filter").is_some() {
         return filtered_services(context, request).await;
@@ -105,7 +105,7 @@ pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> 
     listing::answer(context, &request, query, shape).await
 }
 
-/// The names and tags of services, from only those instances that match `?filter`.
+/// Like `services`, but considers only the service instances that match `?filter`.
 async fn filtered_services(context: Context, request: ApiRequest) -> HandlerResult {
     let read = request
         .params
@@ -150,8 +150,8 @@ pub(in crate::http) struct InstanceFilter {
 }
 
 impl InstanceFilter {
-    /// Whether an instance has all wanted tags, ignoring case, and its node has all wanted
-    /// metadata.
+    /// Returns whether `instance` has every requested tag and runs on a node with all the requested
+    /// metadata. Tags are compared case-insensitively.
     pub(in crate::http) fn matches(&self, instance: &Instance) -> bool {
         let own = &instance.service.service.tags;
         let has = |tag: &String| own.iter().any(|own| own.eq_ignore_ascii_case(tag));
@@ -193,7 +193,7 @@ pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> Hand
     found.reply(&request, &shown)
 }
 
-/// A node with a list of its services.
+/// Returns the node named in the URL path, and a list of its services.
 pub(in crate::http) async fn node_services(context: Context, request: ApiRequest) -> HandlerResult {
     let query = node_query(&request)?;
     let (node, services, found) = services_of_node(&context, &request, query).await?;

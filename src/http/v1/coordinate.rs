@@ -79,8 +79,8 @@ fn check_enabled(context: &Context) -> Result<(), Refusal> {
     own.map(drop).ok_or_else(Refusal::no_coordinates)
 }
 
-/// Lists server coordinates by datacenter. Only the local datacenter exists, so LAN coordinates are
-/// returned in place of WAN coordinates.
+/// Lists the servers' network coordinates, grouped by datacenter. Consul returns WAN coordinates
+/// here. Quorate has only one datacenter, so it returns the LAN coordinates.
 pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
     check_enabled(&context)?;
     let stored = listing::coordinates(&context).await?;
@@ -110,7 +110,8 @@ pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> Han
     list(context, request, None).await
 }
 
-/// The coordinate of the node in the path; 404 if it has none.
+/// Returns the network coordinate of the node named in the URL path. Responds with 404 if the node
+/// has no coordinate.
 pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.rest.clone();
     list(context, request, Some(node)).await

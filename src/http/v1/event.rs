@@ -17,7 +17,8 @@ use crate::http::request::{ApiRequest, BodyLimit};
 use crate::state::{Answer, Command, Query, UserEvent};
 use crate::types::{EventId, Service};
 
-/// Maximum payload size. Consul's agents cannot gossip larger messages.
+/// Maximum size of an event's payload in bytes. The limit comes from Consul, which cannot gossip
+/// larger events.
 const PAYLOAD_BYTES_MAX: usize = 512;
 
 /// Maximum compiled size of an event filter's regular expression, the same as for `?filter`.
@@ -36,7 +37,8 @@ struct EventJson {
     service_filter: String,
     tag_filter: String,
     version: u8,
-    /// The raft index, which orders events like Consul's logical clock.
+    /// The raft index of the event. Consul puts a Lamport time here; either value gives the order
+    /// of events.
     #[serde(rename = "LTime")]
     time: u64,
 }
@@ -89,9 +91,10 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
     Reply::json(&params, &EventJson::new(0, &event))
 }
 
-/// Lists recent events addressed to this agent, oldest first. As Consul's clients expect, the
-/// response index is derived from the id of the newest event. A blocking query returns when that
-/// index changes.
+/// Lists the recent events whose filters match this agent, oldest first.
+///
+/// `X-Consul-Index` is not a raft index here. Consul's clients expect it to be derived from the id
+/// of the newest event. A blocking query returns as soon as that value differs from `?index`.
 pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
     let asked = request.params.read(Query::Events, request.random)?;
     let known = asked.min_index;
@@ -146,7 +149,8 @@ fn pattern(text: &str) -> Result<Regex, regex_lite::Error> {
         .build()
 }
 
-/// The blocking query index for an event: the XOR of the two halves of its id.
+/// Derives an `X-Consul-Index` value from an event id, by combining the id's two 64-bit halves with
+/// XOR.
 fn index(id: EventId) -> u64 {
     let halves = [id.bits() >> 64, id.bits() & u128::from(u64::MAX)];
     let [high, low] = halves.map(|half| u64::try_from(half).unwrap_or_default());

@@ -11,7 +11,7 @@ use crate::http::request::ApiRequest;
 use crate::state::{Answer, ChecksOf, Query};
 use crate::types::Health;
 
-/// The checks of a node and its services.
+/// Lists the health checks of the node named in the URL path, including the checks of its services.
 pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let of = ChecksOf::Node(request.rest.clone());
     checks(context, request, of, "node name").await
@@ -70,8 +70,8 @@ async fn nodes_with_meta(
     Ok(matching.map(|node| node.info.name.to_string()).collect())
 }
 
-/// The instances of a service with their nodes and checks. `?passing` returns only those that are
-/// passing.
+/// Lists the instances of a service, each with its node and health checks. With `?passing`, only
+/// instances whose checks all pass are listed.
 pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let (query, wanted) = instances(&request)?;
     let passing = match request.params.value("passing") {

@@ -8,7 +8,8 @@ use crate::http::endpoint::Context;
 use crate::http::reply::{HandlerResult, Reply};
 use crate::http::request::ApiRequest;
 
-/// Memory, processors and operating system. Unknown values are null.
+/// Describes this machine's memory, processors and operating system. Values that cannot be
+/// determined are null.
 pub(in crate::http) async fn host(context: Context, request: ApiRequest) -> HandlerResult {
     let shown = json!({
         "Memory": memory(),

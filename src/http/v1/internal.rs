@@ -21,8 +21,8 @@ struct SummaryJson {
     tags: Vec<String>,
     nodes: Vec<String>,
     instance_count: u64,
-    /// The number of instances in each state, where an instance has the state of its worst check.
-    /// Consul counts checks instead of instances in these fields.
+    /// This field and the next two count service instances by health. An instance's health is that
+    /// of its worst check. Consul differs: it counts individual checks here.
     checks_passing: u64,
     checks_warning: u64,
     checks_critical: u64,
@@ -39,7 +39,7 @@ struct NodeJson {
     checks: Vec<CheckJson>,
 }
 
-/// Every service, with the number of its instances in each state.
+/// Lists all services, with counts of their passing, warning and critical instances.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.to_string();
     let query = Query::Services {
@@ -71,7 +71,7 @@ fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
     }
 }
 
-/// One node; 404 if it does not exist.
+/// Returns a node with its services and checks. Responds with 404 if the node does not exist.
 pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let query = super::catalog::node_query(&request)?;
     let (answer, found) = listing::read(&context, &request, query).await?;

@@ -13,7 +13,8 @@ use crate::http::endpoint::Context;
 use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
-/// The keys of one gossip pool, in base64, with the number of members that have each.
+/// A summary of the gossip keys in the LAN or WAN pool. The maps count, for each base64-encoded
+/// key, how many members have it.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct KeyringJson {
@@ -87,8 +88,10 @@ async fn operate(context: &Context, change: Option<KeyChange>) -> Result<Vec<Mem
     Err(Refusal::failed(summary + &lines.concat()))
 }
 
-/// Counts how many members have each gossip key. With `wan`, counts only servers, to imitate the
-/// WAN gossip pool that Consul's clients expect.
+/// Counts how many members have each gossip key.
+///
+/// Consul's clients also expect a WAN pool, which Quorate does not have. With `wan`, this imitates
+/// that pool by counting only the servers.
 fn pool(members: &[MemberKeys], wan: bool) -> KeyringJson {
     let datacenter = members.first().map(|it| it.member.datacenter.to_string());
     let mut pool = KeyringJson {

@@ -1,6 +1,7 @@
 //! `/v1/kv/`: keys and their values.
 //!
-//! A key is the decoded path, including slashes, empty segments and all printable characters.
+//! The key is the percent-decoded path after `/v1/kv/`. It may contain any printable character,
+//! including repeated slashes.
 
 use axum::http::Method;
 use futures_util::FutureExt;
@@ -14,8 +15,10 @@ use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, LockedEntry, Query};
 use crate::types::SessionId;
 
-/// Handles GET, PUT and DELETE of a key. Each method gets its own boxed future, so that a blocking
-/// GET holds no more memory than it needs.
+/// Handles GET, PUT and DELETE of a key.
+///
+/// Each method has its own boxed future. A shared future would be as large as the largest of the
+/// three, and a blocking GET would hold that memory while it waits.
 pub(in crate::http) fn serve(
     context: Context,
     request: ApiRequest,

@@ -10,8 +10,10 @@ use crate::http::endpoint::Context;
 use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
-/// Lists the service mesh root certificates. Some clients wait at startup until a root exists, so
-/// the first request generates a placeholder. Its private key is discarded.
+/// Lists the root certificates of the service mesh.
+///
+/// Quorate has no service mesh, but some clients do not start until a root certificate exists. The
+/// first request therefore generates a placeholder certificate, whose private key is discarded.
 pub(in crate::http) async fn roots(context: Context, request: ApiRequest) -> HandlerResult {
     static ROOT: OnceLock<Value> = OnceLock::new();
     let made = if let Some(root) = ROOT.get() {

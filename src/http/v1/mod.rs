@@ -1,5 +1,5 @@
-//! The `/v1/` endpoints, with related endpoints in one file. Handlers only translate: from a
-//! request to a call on the agent, and from the result to Consul's JSON.
+//! The handlers of the `/v1/` endpoints, grouped by topic. A handler only converts the request into
+//! a call on the agent, and converts the result into Consul's JSON.
 
 pub(super) mod agent;
 pub(super) mod agent_checks;

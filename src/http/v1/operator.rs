@@ -7,7 +7,7 @@ use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::http::shape::RaftConfigurationJson;
 
-/// The raft configuration, from the leader or, with `?stale`, from any server.
+/// Returns the leader's raft configuration. With `?stale`, any server may answer.
 pub(in crate::http) async fn raft_configuration(
     context: Context,
     request: ApiRequest,

@@ -3,9 +3,11 @@
 //! Header: magic (2 bytes), version (1), mode (1), cluster id (16, zero if the sender has no
 //! cluster). Chunk: length (4 bytes, big-endian, highest bit set on the last chunk), then the data.
 //!
-//! Encryption authenticates the header, the direction and the position of each chunk, so that no
-//! chunk can be reordered, dropped or reflected. A key mismatch is reported by a header without
-//! chunks, whose mode byte gives the cause.
+//! Each encrypted chunk also authenticates the header, the sending side and the chunk's position.
+//! An attacker therefore cannot reorder chunks, drop them, or echo them back to the sender.
+//!
+//! An agent that cannot decrypt a message replies with only a header. The mode byte of that header
+//! gives the reason.
 
 #[cfg(test)]
 mod tests;
@@ -34,7 +36,7 @@ const MODE_WRONG_KEY: u8 = 2;
 const MODE_UNENCRYPTED: u8 = 3;
 const MODE_NO_KEY: u8 = 4;
 
-/// How a message's encryption conflicts with the receiver's keys.
+/// Why the receiver's key settings do not let it accept a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Mismatch {
     #[error("the message is encrypted with a key that this agent does not have")]
@@ -79,7 +81,8 @@ pub(crate) enum StreamError {
     /// The received message's encryption does not match this agent's keys.
     #[error(transparent)]
     Unreadable(Mismatch),
-    /// The remote agent reports that the sent message's encryption does not match its keys.
+    /// The remote agent replied that this agent's encryption does not match the remote agent's
+    /// keys.
     #[error("the other agent cannot decrypt the message")]
     Rejected(Mismatch),
     /// The operating system failed to provide random bytes for a nonce.
@@ -233,7 +236,8 @@ pub(crate) async fn read_body<R: AsyncRead + Unpin>(
     Ok(Decrypted { text: message, by })
 }
 
-/// Reads a chunk. Memory grows with the received bytes, not with the claimed length.
+/// Reads a chunk of `len` bytes. The peer chose `len`, so the buffer is not allocated up front; it
+/// grows as data arrives.
 async fn read_chunk<R: AsyncRead + Unpin>(
     stream: &mut R,
     len: u32,
