@@ -1,6 +1,7 @@
 //! Request signing, for cloud APIs that do not accept a bearer token.
 //!
-//! This module has what all of them share. Each provider adds the rules of its vendor.
+//! This module contains the code that all signature schemes share. Each provider implements its own
+//! vendor's scheme on top.
 
 use std::fmt::Write as _;
 use std::time::SystemTime;
@@ -9,8 +10,8 @@ use ring::{digest, hmac};
 
 use crate::io::Request;
 
-/// Signs requests. Every attempt of a call gets a new signature, because APIs refuse old signatures
-/// and repeated ones.
+/// Signs requests. Each retry is signed again, because APIs reject a signature that is too old or
+/// was already used.
 pub(crate) trait Signer: Send + Sync {
     /// Adds the signature. The request must not change afterwards.
     fn sign(&self, request: &mut Request, now: SystemTime);

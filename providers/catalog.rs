@@ -1,6 +1,8 @@
-//! Generates the README's table of clouds and the files in `config/clouds` from what the providers
-//! say about themselves. `UPDATE=1 cargo test -p quorate-providers catalog` writes them. Rows of
-//! providers that are not in this build stay as they are.
+//! Generates the README's table of clouds and the example files in `config/clouds` from each
+//! provider's description.
+//!
+//! Run `UPDATE=1 cargo test -p quorate-providers catalog` to update both. If a provider is not
+//! compiled in, its rows are left unchanged.
 
 use std::path::{Path, PathBuf};
 

@@ -13,11 +13,12 @@ use crate::grammar::is_plain;
 /// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
 
-/// Cap on the retry delay that an API can request. It allows the 20 minutes that Azure asks for,
-/// but keeps a response from stalling an agent for a day.
+/// The longest retry delay that is honoured when an API asks for one. Azure asks for 20 minutes.
+/// Without a cap, a single response could stall an agent for a day.
 const PAUSE_MAX: Duration = Duration::from_mins(30);
 
-/// The name under which an error's context stores the HTTP status, if the API responded.
+/// The key for the HTTP status in `ResolveError::context`. The entry exists only if the API
+/// responded.
 pub(crate) const STATUS: &str = "status";
 
 /// The kind of error.
@@ -85,7 +86,8 @@ pub struct ResolveError {
 }
 
 impl ResolveError {
-    /// An error of a provider during an operation, such as `DescribeInstances`.
+    /// Creates an error. `operation` names the API call or step that failed, such as
+    /// `DescribeInstances`.
     pub const fn new(kind: Kind, provider: &'static str, operation: &'static str) -> Self {
         Self {
             kind,
@@ -132,12 +134,13 @@ impl ResolveError {
         self.kind
     }
 
-    /// The provider, or `dns` for a plain host name.
+    /// Returns the name of the provider that failed. A lookup of a plain host name reports `dns`.
     pub const fn provider(&self) -> &'static str {
         self.provider
     }
 
-    /// The call of the API, or the step of this crate, that failed.
+    /// Returns what failed: an API call such as `DescribeInstances`, or a local step such as `read
+    /// the file`.
     pub const fn operation(&self) -> &'static str {
         self.operation
     }
@@ -147,15 +150,15 @@ impl ResolveError {
         &self.context
     }
 
-    /// Whether the API received credentials and rejected them. `false` if they could not even be
-    /// loaded, for example from a missing file: such an error has no HTTP status.
+    /// Returns `true` if the API rejected the credentials. Returns `false` if they were never sent,
+    /// for example because their file is missing. Only a rejection has an HTTP status.
     pub(crate) fn is_refused_login(&self) -> bool {
         let is_reply = self.context.iter().any(|(name, _)| *name == STATUS);
         self.kind == Kind::Credentials && is_reply
     }
 
-    /// Sets a retry delay if the API rejected the credentials, because some vendors lock out
-    /// callers that retry sooner. A `pause` of zero changes nothing.
+    /// If the API rejected the credentials, delays the next attempt by `pause`. Some vendors lock
+    /// out clients that repeat a failed login too soon. A `pause` of zero changes nothing.
     pub(crate) fn with_login_pause(self, pause: Duration) -> Self {
         if self.is_refused_login() && !pause.is_zero() {
             return self.with_pause(pause);
@@ -163,8 +166,8 @@ impl ResolveError {
         self
     }
 
-    /// Whether and when to try again. Only a wrong query is final: permissions and networks may be
-    /// corrected while the agents run.
+    /// Returns whether and when to retry the lookup. Every error except an invalid query is
+    /// retried, because an operator can fix permissions or the network while the agent runs.
     pub const fn retry(&self) -> Retry {
         match (self.kind, self.pause) {
             (Kind::Query, _) => Retry::Never,
@@ -204,8 +207,8 @@ pub(crate) fn chain<'a>(
     std::iter::successors(Some(error), |&error| error.source())
 }
 
-/// Formats an error and the start of its `source` chain on one line. Repeated messages are omitted,
-/// because many errors already quote their source.
+/// Formats an error and its first few causes on one line. Omits repeated messages, because many
+/// errors already include their cause's text.
 pub(crate) fn causes(error: &(dyn Error + 'static)) -> String {
     const CAUSES_MAX: usize = 8;
     let mut messages: Vec<String> = Vec::new();

@@ -6,7 +6,8 @@
 
 pub(crate) use strsim::levenshtein as distance;
 
-/// All keys that a provider accepts, in several lists: its own, and shared ones like `HTTP_KEYS`.
+/// All keys that a provider accepts. One inner list has the provider's own keys. The others, such
+/// as `HTTP_KEYS`, are shared between providers.
 pub type Keys = &'static [&'static [Key]];
 
 /// Validates a non-empty value. The error is printed after the name of the key, so it is a phrase
@@ -113,8 +114,8 @@ impl Key {
     }
 }
 
-/// Checks that a comma-separated list has only `known` words. `all` is an optional wildcard word,
-/// which is valid only on its own.
+/// Checks that every word in the comma-separated `list` is in `known`. If `all` is given, the list
+/// may instead consist of that single word.
 pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Result<(), String> {
     let mut words = list.split(',').map(str::trim);
     let wrong = words.find(|word| !known.contains(word));
@@ -140,14 +141,16 @@ pub(crate) fn go_bool(text: &str) -> Option<bool> {
 /// Maximum number of suggestions for an unknown name.
 const SUGGESTIONS_MAX: usize = 3;
 
-/// The valid names that are most similar to a misspelt one, best first. If none is similar, all
-/// valid names in the given order.
+/// Returns "did you mean" suggestions for the misspelt name `wrong`, best first. If nothing is
+/// similar, returns all of `valid` in its original order.
 pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> {
-    // Allow typos in a third of the letters, and at least two: `tag_nmae` matches `tag_name`. At
-    // least one letter must be right, so that `os` does not match `dns`.
+    // Allow one edit per three letters, or two edits if that is more: `tag_nmae` matches
+    // `tag_name`. Always allow fewer edits than `wrong` has letters, so that `os` does not match
+    // `dns`.
     let letters = wrong.chars().count();
     let distance_max = (letters / 3).max(2).min(letters.saturating_sub(1));
-    // Also suggest a valid name that the wrong one merely extends, such as `addr` for `addr_type`.
+    // Also suggest a valid name that is a prefix of `wrong`. For example, suggest `addr` if the
+    // user wrote `addr_type`.
     let is_longer = |name: &str| {
         let rest = wrong.strip_prefix(name);
         rest.is_some_and(|rest| rest.starts_with('_'))

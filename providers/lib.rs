@@ -230,8 +230,9 @@ pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
     redaction::read(text, &tables(PROVIDERS))
 }
 
-/// Whether the value of `key` must be redacted, as declared by `provider`. For a key that it does
-/// not declare, this is inferred from other providers' declarations and from the key's name.
+/// Returns `true` if the value of `key` must be redacted. If `provider` declares the key, that
+/// declaration decides. Otherwise the key is secret if another provider says so or if its name
+/// looks like a secret's.
 pub fn is_secret(provider: &str, key: &str) -> bool {
     redaction::is_secret(provider, key, &tables(PROVIDERS))
 }
@@ -242,8 +243,9 @@ pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
     redaction::picture(text, error, &tables(PROVIDERS))
 }
 
-/// The directories to watch for changes to a query's result; empty if the result does not come from
-/// files. Watch these directories rather than the files, because files are often replaced.
+/// Returns the directories from which the query reads files, if any. Watch them to learn when the
+/// result may have changed. Watching the files themselves is not enough, because they are often
+/// replaced.
 pub fn folders(query: &Query) -> Vec<PathBuf> {
     find(query.provider(), PROVIDERS).map_or_else(Vec::new, |provider| provider.folders(query))
 }
@@ -254,15 +256,17 @@ pub fn cost(query: &Query) -> Cost {
     find(query.provider(), PROVIDERS).map_or(Cost::Calls, Provider::cost)
 }
 
-/// The minimum intervals between lookups of this query. An unknown provider has no limit.
+/// Returns how long a caller that polls must wait between lookups of this query. If the provider is
+/// unknown, there is no minimum.
 pub fn pace(query: &Query) -> Pace {
     find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
 }
 
-/// Replaces possible secrets in any string with `****`, and puts it on one line. A config string,
-/// valid or not, keeps only known key names and the values that its provider declares non-secret.
-/// In other strings, such as an address, whatever follows a `=` or the name of a secret is
-/// replaced. In both cases, the user info and query string of URLs are hidden too.
+/// Makes any string safe to log: replaces possible secrets with `****`, and puts it on one line.
+///
+/// In a `provider=...` string, even an invalid one, only known key names and non-secret values stay
+/// visible. Any other string, such as an address, is hidden after a `=` or after a word like
+/// `token`. In URLs, `user:password` and the query string are always hidden.
 pub fn redact(text: &str) -> String {
     redact_as(text, grammar::MASK)
 }

@@ -1,9 +1,9 @@
-//! Lists of addresses from files, programs and web servers: target groups of Prometheus, objects,
-//! and plain strings.
+//! Parses the address lists that come from files, programs and web servers. An entry is a
+//! Prometheus target group, an object or a plain string.
 //!
-//! This module does no I/O. The format of the groups:
-//! <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026. A single wrong entry makes
-//! the whole list invalid. Error messages are printed after the words `the list`.
+//! This module does no I/O. Target groups are specified at
+//! <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026. One invalid entry makes the
+//! whole list invalid. Errors are sentence fragments, which the caller prefixes with "the list".
 
 use std::collections::BTreeMap;
 

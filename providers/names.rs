@@ -78,7 +78,8 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
         ..Answer::default()
     };
     if let Some(error) = known.error {
-        // Both error kinds are retryable: a name that does not exist yet may be created later.
+        // Even a nonexistent name gets a retryable error kind, because the name may be created
+        // later.
         let kind = if error.is_absence() {
             Kind::Answer
         } else {

@@ -121,7 +121,8 @@ fn replies() -> Vec<(&'static str, Take)> {
     ]
 }
 
-/// The vendors' own error responses for an unknown key and for an expired token.
+/// Adds two example errors to `page`: DigitalOcean rejects an API key, and Kubernetes rejects an
+/// expired token.
 async fn of_vendors(page: &mut String) {
     let unknown = r#"{"id":"Unauthorized","message":"Unable to authenticate you"}"#;
     let expired = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"Unauthorized","reason":"Unauthorized","code":401}"#;

@@ -1,6 +1,7 @@
 //! The options shared by all providers that call an HTTP API, such as `endpoint=` and `proxy=`.
 //!
-//! The tables and their checks are pure. [`route`] and [`endpoint`] read the files that they name.
+//! Validating the options does no I/O. During a lookup, [`endpoint`] returns the API's URL, and
+//! [`route`] loads the proxy settings and certificate files.
 
 use std::path::Path;
 
@@ -109,7 +110,7 @@ pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveE
 pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
     // `value` also falls back to the vendor's environment variable, if the provider defines one.
     let given = |key| lookup.value(key);
-    // Read proxy variables in both cases (`HTTPS_PROXY`, `https_proxy`), as curl and Go do.
+    // Accept upper- and lowercase variable names (`HTTPS_PROXY`, `https_proxy`), as curl and Go do.
     let variable = |upper: &str| {
         let environment = lookup.io.environment();
         environment

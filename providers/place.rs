@@ -9,8 +9,8 @@ use crate::Host;
 /// Maximum length of a DNS name.
 const NAME_CHARS_MAX: usize = 253;
 
-/// Parses a host with an optional port. An error is a sentence without its subject ("has ..."),
-/// which the caller supplies, such as the name of the option.
+/// Parses a host with an optional port. An error is a sentence fragment ("has ..."). The caller
+/// prefixes it with a subject, such as the option's name.
 pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
     let wrong = || format!("has `{text}`, which is not an address or name with an optional port");
     if let Ok(ip) = text.parse() {

@@ -1,8 +1,9 @@
-//! Chooses which address of an instance is joined, in the same way for all providers.
+//! Chooses which of an instance's addresses the agent connects to. All providers share these rules.
 //!
-//! This module does no I/O. `addr_type` is go-discover's key, with the values of each provider.
-//! `addr` is a list of address kinds: the first kind that an instance has is used. `network`
-//! chooses between several networks, and `port` overrides the port that the provider found.
+//! This module does no I/O. Four query keys control the choice. `addr` lists address kinds, such as
+//! private IPv4, in order of preference. `addr_type` is go-discover's way to choose a kind, and its
+//! values differ by provider. `network` selects one of several networks. `port` overrides the port
+//! that the provider found.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -32,8 +33,8 @@ pub struct AddressPolicy {
     /// The address kinds, such as private IPv4, most preferred first. If empty, every address is
     /// used.
     order: Vec<AddressKind>,
-    /// The option that set `order`, such as `addr`, for messages; `None` for the provider's
-    /// default.
+    /// The query key that chose the address kinds, such as `addr`. Messages name it when an
+    /// instance has no matching address. `None` if the provider's default applies.
     order_key: Option<&'static str>,
     network: Option<Network>,
     port: Option<u16>,
@@ -46,10 +47,12 @@ enum Network {
 }
 
 impl AddressPolicy {
-    /// Reads `addr`, `addr_type` (some providers call it `address_type`), `network` and `port`. The
-    /// preferred address kinds come from `addr`, else from `addr_type`, else from `default`. A
-    /// provider-specific `addr_type` value also selects `default`. An empty list of kinds accepts
-    /// every address.
+    /// Builds the policy from the query's `addr`, `addr_type` (or `address_type`), `network` and
+    /// `port` keys.
+    ///
+    /// `addr` takes precedence over `addr_type`. The address kinds in `default` apply if neither
+    /// key is set, or if `addr_type` has a value that only the provider understands. An empty
+    /// `default` accepts every address.
     ///
     /// # Errors
     /// [`QueryError::Value`] for an invalid value.
@@ -74,7 +77,8 @@ impl AddressPolicy {
         })
     }
 
-    /// Chooses the addresses to join: all of the most preferred address kind that the instance has.
+    /// Chooses which of the instance's addresses to join. Finds the first preferred kind that the
+    /// instance has, such as private IPv4, and keeps all addresses of that kind.
     pub fn choose(&self, instance: &Instance) -> Fate {
         if let Some(why) = &instance.dropped {
             return Fate::Dropped(why.clone());
@@ -104,8 +108,8 @@ impl AddressPolicy {
         Fate::Kept(chosen.iter().map(contact).collect())
     }
 
-    /// Whether `network=` allows an address. Without that key, all except those of secondary
-    /// interfaces are allowed.
+    /// Returns `true` if `address` is in the network selected by `network=`. If the query selects
+    /// no network, only the addresses of secondary interfaces are rejected.
     fn is_in_network(&self, address: &Address) -> bool {
         match (&self.network, &address.host) {
             (None, _) => !address.is_spare,
@@ -115,8 +119,9 @@ impl AddressPolicy {
         }
     }
 
-    /// The result for an instance without a suitable address. The instance is left out; if the
-    /// vendor reported an invalid address, the answer also counts as incomplete.
+    /// Excludes an instance that has no suitable address, and explains why. If the API reported an
+    /// invalid address such as 0.0.0.0, returns `Fate::Unreachable`, which also marks the lookup as
+    /// incomplete.
     fn without_address(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         if let Some(host) = hosts.find(|host| is_unusable(host)) {
@@ -145,8 +150,8 @@ impl AddressPolicy {
     }
 }
 
-/// Whether the address cannot belong to any machine, such as 0.0.0.0, which leads back to the
-/// caller.
+/// Returns `true` for an address that cannot identify a machine. For example, a connection to
+/// 0.0.0.0 would reach the local host.
 fn is_unusable(host: &Host) -> bool {
     match host {
         Host::Ip(ip) => {

@@ -22,9 +22,10 @@ pub trait Provider: fmt::Debug + Send + Sync {
     /// The provider's description, from which the help text and the README are generated.
     fn about(&self) -> &'static About;
 
-    /// The `key=value` options that the provider accepts, apart from `provider` itself. One table
-    /// has its own keys, sorted by name; the others are shared tables ([`crate::ADDRESS_KEYS`],
-    /// [`crate::HTTP_KEYS`], [`crate::LOGIN_KEYS`]).
+    /// Returns the `key=value` options that the provider accepts, apart from `provider` itself.
+    ///
+    /// The result is a list of lists. One holds the provider's own keys, sorted by name. Add
+    /// [`crate::ADDRESS_KEYS`], [`crate::HTTP_KEYS`] and [`crate::LOGIN_KEYS`] as needed.
     fn keys(&self) -> Keys;
 
     /// Validates rules that the definitions in `keys` cannot express, such as two options that
@@ -37,7 +38,8 @@ pub trait Provider: fmt::Debug + Send + Sync {
         Ok(())
     }
 
-    /// The preferred kinds of addresses if the query does not say. If empty, every address is used.
+    /// Returns the default address kinds, such as private IPv4, most preferred first. The query can
+    /// override them. An empty list means that every address is used.
     #[expect(unused_variables, reason = "most know no kinds")]
     fn order(&self, query: &Query) -> &'static [AddressKind] {
         &[]
@@ -88,16 +90,18 @@ pub enum Cost {
     Calls,
 }
 
-/// How often an API may be queried, for callers that poll. A delay that the API itself requests is
-/// always respected.
+/// The minimum delays between repeated lookups against one API. If a response asks for a longer
+/// delay, as with `Retry-After`, that delay applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Pace {
-    /// Minimum interval between two lookups of one agent; zero means no limit. Choose it so that
-    /// three agents with this interval stay within the quota. If there are more agents, each waits
-    /// longer.
+    /// Minimum interval between one agent's lookups. Zero means no limit.
+    ///
+    /// Choose a value at which three agents together stay within the API's quota. In a larger
+    /// cluster, each agent waits longer than this.
     pub interval: Duration,
-    /// The retry delay after the API rejected the credentials, for vendors that lock out callers
-    /// after repeated failures. It is capped at half an hour. Zero selects the usual backoff.
+    /// How long to wait after the API rejects the credentials. Set this if the vendor locks out
+    /// clients after repeated failed logins. The wait is capped at half an hour. Zero selects the
+    /// usual backoff.
     pub refused: Duration,
 }
 
@@ -145,9 +149,9 @@ impl Lookup<'_> {
         })
     }
 
-    /// Reads the secret option `key`. It is taken from the query, else from the file that
-    /// `<key>_file` names, else from the environment variable that the provider defines for `key`.
-    /// White space around a file's content is trimmed.
+    /// Returns the secret for `key`, such as `token`. Looks in the query first, then in the file
+    /// named by `<key>_file`, then in the key's environment variable. Trims white space around a
+    /// file's content.
     ///
     /// # Errors
     /// [`Kind::Credentials`] if the file cannot be read, is empty, or is longer than 64 KiB.
@@ -177,8 +181,8 @@ impl Lookup<'_> {
         Err(error.with("cause", &format!("no `{key}`, `{key}_file`{variable}")))
     }
 
-    /// Reads a secret from the file at `path`. `key`, which errors mention, is the option that
-    /// supplied the path, directly or through its environment variable.
+    /// Reads a secret from the file at `path`. `key` is the option that named the file, such as
+    /// `token_file`. It appears in error messages.
     pub(crate) async fn secret_file(&self, key: &str, path: &str) -> Result<Secret, ResolveError> {
         let error = || {
             let error = self.error(Kind::Credentials, "read the file of a secret");

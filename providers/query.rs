@@ -1,4 +1,5 @@
-//! A parsed `provider=... key=value` string whose keys were checked against the provider's table.
+//! Parses a `provider=... key=value` string, and checks it against the keys that the provider
+//! declares.
 //!
 //! This module does no I/O. Unknown keys are errors. go-discover ignores them, with the result that
 //! a misspelt `tag_key` selects every machine of the account.
@@ -10,8 +11,8 @@ use crate::grammar::{self, GrammarError, Pairs, Shown};
 use crate::keys::{Key, Keys, Need, nearest};
 use crate::redaction;
 
-/// Maximum length of the message about an invalid value, which may quote the value. The longest
-/// message in this crate, a list of instance states, has 200 characters.
+/// The explanation of an invalid value is truncated to this many characters, because it may quote
+/// the value. The longest explanation in this crate lists instance states and has 200 characters.
 const WHY_CHARS_MAX: usize = 400;
 
 /// Why a string is not a valid query. Trying again does not help.
@@ -71,7 +72,8 @@ pub enum QueryError {
     },
 }
 
-/// The providers of go-discover that are not here: what happened to them, and what to use instead.
+/// Providers that go-discover supports but this crate does not. Each name comes with a message that
+/// says why, and what to use instead.
 const GONE: [(&str, &str); 3] = [
     (
         "packet",
@@ -150,7 +152,8 @@ impl Query {
         }
     }
 
-    /// Checks key-value pairs against the table of their provider.
+    /// Builds a query from parsed pairs, and validates them. `tables` lists each provider's name
+    /// and the keys that it accepts.
     pub(crate) fn from_pairs(
         pairs: Pairs,
         tables: &[(&'static str, Keys)],
@@ -192,8 +195,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("vmware", "vsphere"),
 ];
 
-/// The providers of go-discover, of which this build may lack some. A name in this list is never
-/// taken for a misspelling of another provider.
+/// The provider names of go-discover. If a user asks for one that is not compiled in, the error
+/// does not treat the name as a typo.
 const GO_DISCOVER: &[&str] = &[
     "aliyun",
     "aws",
@@ -210,7 +213,8 @@ const GO_DISCOVER: &[&str] = &[
     "vsphere",
 ];
 
-/// The providers that may be meant by an unknown name; all of them, if none is similar.
+/// Returns "did you mean" suggestions for an unknown provider name. If no name is similar, returns
+/// all of `known`.
 fn suggestions(name: &str, known: &[&'static str]) -> Vec<&'static str> {
     let also = ALIASES.iter().find(|(other, _)| *other == name);
     match also.map(|(_, own)| *own) {

@@ -1,6 +1,7 @@
-//! Generates the README's reference of providers and keys from their tables. `UPDATE=1 cargo test
-//! -p quorate-providers readme` writes it. Sections of providers that are not in this build stay as
-//! they are.
+//! Generates the README's documentation of each provider and its keys.
+//!
+//! Run `UPDATE=1 cargo test -p quorate-providers readme` to update it. If a provider is not
+//! compiled in, its section is left unchanged.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

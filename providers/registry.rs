@@ -6,8 +6,8 @@ use crate::{
     Answer, Io, Kind, PROVIDERS, Query, QueryError, ResolveError, find, redaction, resolve, tables,
 };
 
-/// A set of providers with unique names. The functions in the crate's root use the providers of the
-/// build. Programs with their own providers use this type.
+/// A set of providers with unique names. Use it to add providers from another crate. The free
+/// functions, such as `resolve`, know only the built-in providers.
 #[derive(Debug, Clone)]
 pub struct Registry {
     providers: Vec<&'static dyn Provider>,

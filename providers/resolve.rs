@@ -55,8 +55,9 @@ fn choose(provider: &dyn Provider, policy: &AddressPolicy, seen: Seen) -> Answer
     answer
 }
 
-/// Decides the outcome of a lookup. After a failure, the addresses found so far become a partial
-/// answer. The error is returned instead if there are none, or if a response was malformed.
+/// Turns the collected addresses and an optional failure into the lookup's result. A lookup that
+/// failed midway returns a partial answer. It returns the error instead if it found no addresses or
+/// if a response was malformed.
 fn finish(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, ResolveError> {
     answer.sort_and_dedup();
     if let Some(error) = failure {

@@ -1,7 +1,7 @@
 //! A string that is never shown: a token, password or key.
 //!
-//! This module does no I/O. Only [`Secret::reveal`] returns it, so a search for that name finds
-//! every use.
+//! This module does no I/O. [`Secret::reveal`] is the only way to read the string, so searching the
+//! code for `reveal` finds every use.
 
 use std::fmt;
 

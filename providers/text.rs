@@ -1,8 +1,8 @@
 //! Decodes text files that were saved with any editor.
 //!
-//! Editors on Windows write a byte-order mark, UTF-16 or other line ends. The encoding is never
-//! guessed: without a byte-order mark it is UTF-8. Error messages are printed after the file's
-//! name.
+//! Windows editors may add a byte-order mark, save as UTF-16, or end lines with `\r\n`. The
+//! encoding is never guessed: a file without a byte-order mark must be UTF-8. Errors are sentence
+//! fragments, which the caller prefixes with the file's name.
 
 use std::fmt;
 

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use super::instance::shown;
 use super::{Answer, Fate, Notes};
 
-/// Maximum number of reasons for excluding instances that a message lists. The most frequent come
-/// first. Three fit on one or two lines.
+/// The message for an empty lookup lists at most this many reasons why instances were excluded,
+/// most frequent first. Three reasons fit on one or two lines.
 const REASONS_MAX: usize = 3;
 
 impl Answer {

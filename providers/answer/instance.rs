@@ -1,7 +1,8 @@
 //! The instances that a provider found, with all their addresses.
 //!
-//! This module does no I/O. A provider reports everything that it found, including what it leaves
-//! out. [`crate::AddressPolicy`] then chooses the addresses, in the same way for all providers.
+//! This module does no I/O. A provider reports every instance that it found, and marks those that
+//! must not be used, such as stopped machines. [`crate::AddressPolicy`] then chooses the addresses,
+//! in the same way for all providers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,8 +12,8 @@ use super::{Gap, Host};
 use crate::ResolveError;
 use crate::grammar::Shown;
 
-/// Maximum number of characters of an instance's id or description that a message shows. Amazon and
-/// Azure have ids of 200 characters.
+/// Messages truncate an instance's id or description to this many characters. Amazon and Azure ids
+/// can be 200 characters long.
 const LABEL_CHARS_MAX: usize = 300;
 
 /// One item that a provider found: a machine, pod, task, DNS record or line of a file.
@@ -24,7 +25,7 @@ pub struct Instance {
     pub zone: Option<String>,
     /// A readable name.
     pub name: Option<String>,
-    /// The vendor's name for its state, such as `running`.
+    /// The instance's state as the cloud's API reports it, such as `running`.
     pub state: Option<String>,
     /// Tags, labels or metadata.
     pub tags: BTreeMap<String, String>,
@@ -90,8 +91,8 @@ pub struct Address {
     pub kind: Option<AddressKind>,
     /// Names and ids of this address's network. A query's `network=` may match any of them.
     pub networks: Vec<String>,
-    /// Whether the address is ignored unless the query selects its network with `network=`. Set for
-    /// a machine's secondary interfaces.
+    /// If `true`, the address is used only when the query names its network with `network=`.
+    /// Providers set this for a machine's secondary interfaces.
     pub is_spare: bool,
 }
 
@@ -114,7 +115,8 @@ impl Address {
         Self::new(Host::Ip(ip), Some(kind))
     }
 
-    /// An address of unknown kind. It counts as private if it lies in a private range.
+    /// Creates an address when the API does not say whether it is public or private. The IP range
+    /// decides.
     pub const fn of(ip: IpAddr) -> Self {
         if is_private(ip) {
             Self::private(ip)
@@ -193,8 +195,8 @@ impl AddressKind {
     }
 }
 
-/// Whether `ip` is neither loopback nor link-local. Filters the addresses that a VM's guest OS
-/// reports down to those that other machines can use.
+/// Returns `false` for loopback and link-local addresses. A VM's guest OS reports these along with
+/// its other addresses, but other machines cannot use them.
 pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
     let is_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
@@ -220,7 +222,7 @@ pub(super) fn shown(text: &str) -> String {
     Shown::new(text, LABEL_CHARS_MAX).to_string()
 }
 
-/// The results of a lookup so far. The provider adds to them.
+/// Collects the instances and errors that a provider reports while a lookup runs.
 #[derive(Debug, Default)]
 pub struct Seen {
     /// All instances found, including those marked as excluded.

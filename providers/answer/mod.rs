@@ -2,8 +2,9 @@
 //! that could not be read ("gaps").
 //!
 //! This module does no I/O. An answer with gaps is partial. If nothing could be read, the lookup
-//! fails instead. An agent may join the addresses of a partial answer, but must consider the gaps
-//! before it bootstraps a cluster: they may hide servers of an existing one.
+//! fails instead. An agent may join the addresses of a partial answer. It must consider the gaps
+//! before it bootstraps a new cluster, because an unread page or zone may list the servers of an
+//! existing cluster.
 
 mod empty;
 mod instance;

@@ -17,8 +17,8 @@ struct Lines {
 }
 
 impl Notes {
-    /// The regions or projects that were searched by default because the query named none, such as
-    /// `region eu-west-1 (from the instance)`.
+    /// Returns where the provider searched when the query named no region or project. An entry
+    /// looks like `region eu-west-1 (from the instance)`.
     pub fn places(&self) -> Vec<String> {
         self.lines().places.clone()
     }

@@ -10,9 +10,10 @@ use crate::{
     tables,
 };
 
-/// Builds the query that replaces `provider=auto`, such as `provider=aws region=...`. It combines
-/// `pairs`, which select the machines, with this machine's location and the original query's
-/// address options, such as `port`.
+/// Builds the query that replaces `provider=auto`, such as `provider=aws region=...`.
+///
+/// `pairs` selects the machines, for example by tag. `own` supplies this machine's region or
+/// project. Address options such as `port` are copied from the original query.
 pub(super) fn query(
     lookup: Lookup<'_>,
     cloud: Cloud,
@@ -36,8 +37,8 @@ pub(super) fn query(
     query.map_err(|error| ResolveError::query(NAME, error))
 }
 
-/// Runs the query and adds the instances to `seen`, keeping only the addresses that the query's
-/// provider would select.
+/// Runs `query`, which replaces `provider=auto`, and adds the instances to `seen`. Their addresses
+/// are filtered by the rules of the provider that `query` names, such as `aws`.
 pub(super) async fn run(
     lookup: Lookup<'_>,
     query: &Query,
@@ -64,7 +65,8 @@ pub(super) async fn run(
     outcome.map_err(|error| explain(error.with_login_pause(pause), provider))
 }
 
-/// Adds the provider's required permissions to an authentication or authorisation error.
+/// If `error` is an authentication or authorisation failure, adds a note on which permissions the
+/// provider needs.
 fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
     match error.kind() {
         Kind::Credentials | Kind::Denied => error.with("needs", provider.about().permissions),
@@ -72,8 +74,10 @@ fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
     }
 }
 
-/// Returns this machine's value for the cloud-assigned tag `key`, by listing all machines with that
-/// tag. `any` is the provider's wildcard for tag values.
+/// Returns the value of this machine's tag `key`, in which the cloud stores the machine's group.
+///
+/// Lists all machines that have the tag, then finds this machine among them. `any` is the wildcard
+/// that matches every tag value.
 pub(super) async fn own_tag(
     lookup: Lookup<'_>,
     cloud: Cloud,

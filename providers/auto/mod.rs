@@ -1,12 +1,13 @@
 //! `provider=auto`: finds the other machines of this machine's instance group, in any cloud.
 //!
-//! The cloud is recognised from local information such as firmware strings, without using the
-//! network. Only then is that cloud's metadata service queried for the machine's location and
-//! group. The result is an ordinary query for the cloud's own provider. That query is reported with
-//! the result, so that users can copy it. Without a tag in the query, the group consists of the
-//! machines created from the same template, such as an Auto Scaling group. If there is no such
-//! group, the error suggests a query to use instead; the lookup never falls back to all machines of
-//! an account.
+//! The lookup first recognises the cloud from local information such as firmware strings, without
+//! using the network. It then asks that cloud's metadata service for the machine's location and
+//! group. From these it builds and runs an ordinary query, such as `provider=aws region=...`. It
+//! also reports that query, so that users can copy it.
+//!
+//! Unless the user gives a tag, the group consists of the machines created from the same template,
+//! such as an Auto Scaling group. If there is no such group, the error suggests a query to use
+//! instead. The lookup never falls back to all machines of an account.
 
 mod ask;
 mod own;
@@ -139,7 +140,8 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     }
     let value = |key| lookup.query.value(key);
     let tag = value("tag_key").zip(value("tag_value")).map(<[_; 2]>::from);
-    // Some clouds require a tag. Check that first, so that the query fails without any request.
+    // In some clouds the machine's group cannot be detected, so the query must give a tag. Check
+    // this before sending any request.
     if let Some(advice) = plan::without_group(cloud).filter(|_advice| tag.is_none()) {
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
         return Err(error.with("cause", advice));
@@ -160,8 +162,8 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     let query = ask::query(lookup, cloud, &own, pairs)?;
     lookup.io.step(&format!("asks {query}"));
     ask::run(lookup, &query, seen).await?;
-    // As a sanity check, expect this machine in the result. The exception is a search for a tag
-    // that it may not have, as when a client looks for servers.
+    // Sanity check: the result should include this machine. Skip the check if the query searches
+    // for a tag that this machine may not have, as when a client looks for servers.
     let must_be_there = tag.is_none() || own.has_tag;
     if must_be_there && seen.gaps.is_empty() && !own.is_among(&seen.instances) {
         let count = seen.instances.len();

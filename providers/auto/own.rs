@@ -23,14 +23,15 @@ const AWS_GROUP: &str = "aws:autoscaling:groupName";
 pub(super) struct ThisMachine {
     /// The machine's id, as the cloud's provider reports it.
     pub(super) id: Option<String>,
-    /// The machine's name, used if its id is unknown.
+    /// The machine's name. Identifies the machine in a lookup's results if its id is unknown.
     pub(super) name: Option<String>,
-    /// The machine's address, if the provider reports no id.
+    /// The machine's address. Identifies the machine in results that have no ids, such as DNS
+    /// records.
     pub(super) ip: Option<IpAddr>,
     /// The `key=value` pairs that restrict a query to this machine's region, project or the like.
     pub(super) place: Pairs,
     pub(super) group: Group,
-    /// Whether the metadata shows that the machine has the query's tag; `false` if unknown.
+    /// `true` if this machine is known to have the tag that the query searches for.
     pub(super) has_tag: bool,
 }
 
@@ -42,8 +43,8 @@ pub(super) enum Group {
     ById,
     /// A provider query with these `key=value` pairs lists the instance group.
     Of(Pairs),
-    /// All members of the instance group have the same value for a tag. The fields are the tag's
-    /// name and the provider's wildcard for "any value".
+    /// The members all have the same value for one tag. The first field is the tag's name. The
+    /// second is the wildcard that matches any tag value in a query.
     Tagged(&'static str, &'static str),
 }
 
@@ -84,7 +85,8 @@ pub(super) async fn read(
     cloud: Cloud,
     tag: Option<[&str; 2]>,
 ) -> Result<ThisMachine, ResolveError> {
-    // UpCloud's metadata lists tags, but its provider matches labels, so skip the comparison.
+    // Format the query's tag as `key:value`, to look for it in this machine's metadata. Skip
+    // UpCloud: its metadata lists tags, whereas `provider=upcloud` selects machines by label.
     let word = tag
         .filter(|_| cloud != Cloud::UpCloud)
         .map(|[key, value]| format!("{key}:{value}"));
@@ -113,7 +115,8 @@ pub(super) async fn read(
     }
 }
 
-/// Reads the machine's id and region. `key` is the provider's query key for the region.
+/// Reads the machine's id and region. `key` is what the provider calls a region in its queries,
+/// such as `region`.
 async fn id_and_region(
     metadata: &Metadata<'_>,
     key: &'static str,
@@ -127,7 +130,7 @@ async fn id_and_region(
 
 async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<ThisMachine, ResolveError> {
     let own = id_and_region(metadata, "region").await?;
-    // The metadata contain tags only if that was enabled for the instance.
+    // The metadata service lists an instance's tags only if tag access is enabled for the instance.
     let tags = "latest/meta-data/tags/instance";
     if let Some([key, value]) = tag {
         let found = metadata.bytes(&format!("{tags}/{}", escape(key))).await?;
@@ -208,9 +211,10 @@ async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<ThisMachine,
     })
 }
 
-/// Converts the path of a managed instance group, such as
-/// `projects/1/zones/europe-west1-b/instanceGroupManagers/web`, to query keys. They include a zone
-/// pattern, because group names are unique only within a zone or region.
+/// Returns the `key=value` pairs that select a Google managed instance group. `manager` is the
+/// group's path, such as `projects/1/zones/europe-west1-b/instanceGroupManagers/web`.
+///
+/// The pairs include `zone_pattern`, because group names are unique only within a zone or region.
 pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
     let parts: Vec<&str> = manager.split('/').collect();
     let ["projects", _, kind, place, "instanceGroupManagers", name] = parts.as_slice() else {
@@ -257,8 +261,8 @@ async fn json(
             "/uuid",
             &[("project_id", "/project_id")],
         ),
-        // Hetzner's document is YAML, so request only the id. No project is needed, because an API
-        // token belongs to a single project.
+        // Hetzner serves its metadata as YAML, so request only the machine's id. The query needs no
+        // project, because a Hetzner API token belongs to a single project.
         _ => {
             let id = metadata.id().await?;
             return Ok(ThisMachine {

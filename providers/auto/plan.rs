@@ -1,5 +1,5 @@
-//! Maps a tag to each provider's query keys, and supplies error hints for clouds where
-//! `provider=auto` cannot find a group.
+//! Per-cloud rules for `provider=auto`: how to select machines by tag, and what to tell the user
+//! when the machine's group cannot be found.
 //!
 //! This module does no I/O.
 
@@ -8,13 +8,14 @@ use crate::machine::Cloud;
 /// Keys of a query with their values.
 pub(super) type Pairs = Vec<(&'static str, String)>;
 
-/// The `key=value` pairs that make the provider for `cloud` select machines by this tag.
+/// Returns the query keys that select machines by tag in `cloud`. For example, Azure uses
+/// `tag_name` and `tag_value`.
 pub(super) fn with_tag(cloud: Cloud, [key, value]: [&str; 2]) -> Pairs {
     let pair = |names: [&'static str; 2]| {
         let [of_key, of_value] = names;
         vec![(of_key, key.to_owned()), (of_value, value.to_owned())]
     };
-    // In clouds whose tags are single words, a colon separates name and value by convention.
+    // In some clouds a tag is a single string. By convention it is written `key:value`.
     let word = |name| vec![(name, format!("{key}:{value}"))];
     let label = |name| vec![(name, format!("{key}={value}"))];
     match cloud {
@@ -40,8 +41,8 @@ pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
     }
 }
 
-/// Returns an error hint if `provider=auto` needs a tag in this cloud, because it cannot determine
-/// a machine's instance group there.
+/// Returns advice for the user if `provider=auto` cannot detect instance groups in `cloud`. In such
+/// a cloud, the query must give a tag.
 pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
     match cloud {
         Cloud::Ecs => Some(

@@ -36,8 +36,8 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMach
     })
 }
 
-/// The pod's address and the name of its Service, from the line that the kubelet writes: `10.1.2.3
-/// web-0.web.default.svc.cluster.local web-0`.
+/// Finds the pod's address and its Service's DNS name in `/etc/hosts`. The kubelet writes a line
+/// like `10.1.2.3 web-0.web.default.svc.cluster.local web-0`.
 pub(super) fn service(hosts: &str, host: &str) -> Option<(IpAddr, String)> {
     hosts.lines().find_map(|line| {
         let mut words = line.split_whitespace();

@@ -7,10 +7,12 @@ use std::task::Poll;
 use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject};
 
-/// Maximum number of polls after which cancellation is tested. A two-page lookup needs fewer.
+/// The cancellation check polls a lookup at most this many times. A two-page lookup finishes
+/// sooner.
 const POLLS_MAX: usize = 500;
 
-/// Drops a lookup after one poll, after two, and so on, until one ends before it is dropped.
+/// Checks that a lookup can be cancelled at every await point. Drops the first lookup after one
+/// poll, the second after two polls, and so on, until a lookup finishes.
 pub(super) async fn check(subject: &Subject<'_>) -> Option<Fault> {
     let rule = "a lookup that is dropped leaves nothing behind";
     let tasks = || {

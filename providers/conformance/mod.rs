@@ -1,4 +1,4 @@
-//! What every provider must do, as a suite that runs over any [`Provider`].
+//! A test suite for the rules that every [`Provider`] must follow.
 //!
 //! ```no_run
 //! use quorate_providers::Provider;
@@ -12,13 +12,13 @@
 //! # }
 //! ```
 //!
-//! The suite simulates everything that [`crate::Io`] reaches: a server that gives each of the bad
-//! responses in [`Bad`], a clock that jumps, the files of the sample, no host names and no
-//! programs. It checks
+//! The suite replaces all of [`crate::Io`] with fakes. A fake server sends each faulty response in
+//! [`Bad`], and a fake clock skips delays. Only the sample's files exist. No host name resolves,
+//! and no program runs. The suite checks
 //!
-//! - the tables: a name that can stand in `provider=`, documented keys, sorted, each once;
+//! - declarations: the name is valid in `provider=`, and keys are documented, sorted and unique;
 //! - queries: a missing or unknown key is refused without a call, and the error suggests a key;
-//! - secrets: no text shows them, even if the vendor repeats them;
+//! - secrets: they are never printed, even if the API echoes them in a response;
 //! - for providers with the key `endpoint`: each bad response becomes an error of the right
 //!   [`Kind`] within the time limit, never a panic and never an empty list;
 //! - if the sample has a good answer: a lookup survives temporary errors, rejects repeated pages
@@ -81,7 +81,8 @@ struct Subject<'a> {
     provider: &'static dyn Provider,
     registry: Registry,
     sample: &'a Sample,
-    /// The query under test: the sample's, or else one generated from the provider's declared keys.
+    /// The query under test. If the test data has no query, the suite generates it from the
+    /// provider's declared keys.
     text: String,
 }
 

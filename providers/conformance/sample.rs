@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use crate::keys::Need;
 use crate::{Key, Provider, QueryError, Registry};
 
-/// A valid query and the API's responses to it. The default has neither: the suite then generates a
-/// query from the provider's declared keys, and tests only faulty responses.
+/// A provider's test data: a valid query and the API's responses to it.
+///
+/// `Sample::default()` is empty. The suite then generates a query from the provider's declared
+/// keys, and tests only faulty responses.
 #[derive(Debug, Clone, Default)]
 pub struct Sample {
     pub(super) query: String,
@@ -26,8 +28,11 @@ impl Sample {
         }
     }
 
-    /// Adds a good answer to requests whose path, query or body contains `within`. The first match
-    /// is used, so add later pages first. `{addr}` in the body becomes the host of the endpoint.
+    /// Makes the fake server respond with `body` when a request's path, query string or body
+    /// contains `within`.
+    ///
+    /// The server uses the first match, so add page 2 before page 1. It replaces `{addr}` in `body`
+    /// with its own host.
     #[must_use]
     pub fn page(mut self, within: &str, body: &str) -> Self {
         self.pages.push((within.to_owned(), body.to_owned()));
@@ -42,8 +47,8 @@ impl Sample {
         self
     }
 
-    /// Sets the text by which a response refers to the next page, such as `page=2` or `"next": 2`.
-    /// The suite appends digits to it to simulate endless pages.
+    /// Tells the suite which text in a response points to the next page, such as `page=2` or
+    /// `"next": 2`. The suite appends digits to this text to simulate endless pages.
     #[must_use]
     pub fn next(mut self, text: &str) -> Self {
         self.next = Some(text.to_owned());
@@ -85,7 +90,8 @@ impl Sample {
     }
 }
 
-/// Candidate values for a generated query. Most keys accept at least one of them.
+/// The values to try for each key when generating a test query. Most keys accept at least one of
+/// these values.
 const VALUES: [&str; 6] = ["a", "10.0.0.1", "http://api.example", "/run/x", "1", "a=b"];
 
 /// Maximum number of attempts to generate a query that the provider accepts.

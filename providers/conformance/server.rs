@@ -1,4 +1,4 @@
-//! The simulated server of a vendor, without a socket.
+//! An in-memory fake of a cloud's HTTP API. It opens no socket.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,8 @@ use crate::{
 /// The host of the endpoint.
 pub(super) const HOST: &str = "api.conformance.example";
 
-/// The limits of a lookup. Its clock is simulated, so only hanging requests take time.
+/// The limits for lookups under test. The deadline can be short, because the fake clock skips
+/// delays and only a hanging request uses up time.
 pub(super) const LIMITS: Limits = Limits {
     deadline: Duration::from_secs(1),
     pages: 20,
@@ -36,10 +37,11 @@ pub(super) enum Behavior {
     First(Vec<Bad>),
     /// Always answers with this body.
     Body(String),
-    /// Simulates endless pages. The fields are a response body and the next-page reference in it,
-    /// such as `page=2`. Each response appends the request's number to that reference.
+    /// Simulates endless pages. The first field is a response body. The second is the text in that
+    /// body that points to the next page, such as `page=2`. The server appends a request counter to
+    /// this text, so that every response points to a new page.
     Numbered(String, String),
-    /// Answers with status 403, and the whole request as the message.
+    /// Responds with status 403 and echoes the whole request in the error message.
     Repeat,
 }
 
@@ -169,7 +171,8 @@ fn repeated(request: &Request) -> String {
     serde_json::json!({ "message": text }).to_string()
 }
 
-/// Counts a request while it is in progress.
+/// A guard held while the fake server handles a request. Dropping it decrements the count of open
+/// requests.
 #[derive(Debug)]
 struct Open(FakeServer);
 
@@ -185,7 +188,7 @@ impl Http for FakeServer {
         let open = Open(self.clone());
         Box::pin(async move {
             let _open = open;
-            // Each request takes two polls, so that a lookup can be dropped in between.
+            // Yield once, so that tests can drop a lookup while its request is in flight.
             tokio::task::yield_now().await;
             match self.answer(&request) {
                 Some(reply) => reply,

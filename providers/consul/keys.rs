@@ -1,9 +1,9 @@
 //! The keys of `provider=consul`, and checks of their combinations.
 //!
-//! The variables are those of Consul's command line:
-//! <https://developer.hashicorp.com/consul/commands#environment-variables>, read 2026. These are
-//! not used: `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked), `CONSUL_HTTP_AUTH`,
-//! `CONSUL_CAPATH` and `CONSUL_TLS_SERVER_NAME`.
+//! The provider reads the same environment variables as Consul's command line:
+//! <https://developer.hashicorp.com/consul/commands#environment-variables>, read 2026. It ignores
+//! `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked), `CONSUL_HTTP_AUTH`, `CONSUL_CAPATH`
+//! and `CONSUL_TLS_SERVER_NAME`.
 
 use crate::keys::go_bool;
 use crate::options::{NO_PROXY, PROXY, check_url};
@@ -85,7 +85,8 @@ pub(super) const KEYS: &[Key] = &[
     .variable("CONSUL_HTTP_TOKEN_FILE"),
 ];
 
-/// The query's `source`, which selects the Consul endpoint, or its default.
+/// Returns which Consul list to read, as set by the `source` key. Defaults to `health` if the query
+/// names a service, and to `nodes` otherwise.
 pub(super) fn source(query: &Query) -> &str {
     let default = if query.value("service").is_some() {
         "health"
@@ -95,8 +96,8 @@ pub(super) fn source(query: &Query) -> &str {
     query.value("source").unwrap_or(default)
 }
 
-/// Rejects keys that do not apply to the query's `source`. Silently ignoring a filter would return
-/// too many addresses.
+/// Rejects keys that do not apply to the Consul list selected by `source=`. If a filter were
+/// silently ignored, the lookup would return too many addresses.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let wrong = |key, why: &str| Err(query.refusal(key, why));
     let has = |key: &str| query.value(key).is_some();
@@ -146,8 +147,8 @@ pub(super) fn has_token(lookup: Lookup<'_>) -> bool {
     places.any(|key| lookup.value(key).is_some())
 }
 
-/// The token: from the query, from the file that the query or the environment names, or from the
-/// environment.
+/// Returns the Consul ACL token. The query's `token` key has priority. Next comes a token file,
+/// named by `token_file` or `CONSUL_HTTP_TOKEN_FILE`. A token in the environment comes last.
 pub(super) async fn token(lookup: Lookup<'_>) -> Result<Option<Secret>, ResolveError> {
     if let Some(token) = lookup.query.value("token") {
         return Ok(Some(Secret::new(token)));

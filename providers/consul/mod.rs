@@ -1,11 +1,15 @@
 //! Addresses from the catalogue of a Consul agent, which may belong to another cluster.
 //!
-//! API: <https://developer.hashicorp.com/consul/api-docs>, v1, read 2026: `health/service/:name`,
-//! `catalog/service/:name`, `catalog/nodes` and `status/peers`, without pagination. Authentication:
-//! `X-Consul-Token`. If the agent filtered a list because of the token's permissions or a missing
-//! token, or has no leader, the result is marked as incomplete. Rate limits: status 429, if an
-//! operator configured a limit. Addresses: that of the service, or else that of its node;
-//! `network=wan` and similar choose a tagged address of the node.
+//! API: <https://developer.hashicorp.com/consul/api-docs>, v1, read 2026. The provider reads
+//! `health/service/:name`, `catalog/service/:name`, `catalog/nodes` or `status/peers`. None of
+//! these is paginated. It authenticates with `X-Consul-Token`. Consul responds with status 429 if
+//! an operator's rate limit is exceeded.
+//!
+//! The result is marked as incomplete if Consul has no leader, or if ACLs hid entries because the
+//! token is missing or lacks permissions.
+//!
+//! A service without its own address uses its node's address. A query can select one of the node's
+//! tagged addresses instead, for example with `network=wan`.
 
 mod keys;
 mod reply;
@@ -192,13 +196,15 @@ fn record_gaps(
     }
 }
 
-/// Returns the reason if ACLs may have hidden entries of the list.
+/// Checks whether Consul's ACLs may have hidden entries from `reply`. If so, returns an explanation
+/// for the user.
 fn acl_filter_reason(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> {
     if reply.header("x-consul-results-filtered-by-acls") == Some("true") {
         return Some("the token may not see all of the list");
     }
-    // Consul reports ACL filtering only if a token was sent, and only since 1.11. That version also
-    // added `X-Consul-Query-Backend`, so its absence identifies older agents.
+    // The list may be filtered even without that header. Consul sets it only if the request had a
+    // token, and only since version 1.11. Older versions can be recognised because they also lack
+    // the `X-Consul-Query-Backend` header.
     let is_old = reply.header("x-consul-query-backend").is_none();
     let is_empty = reply.body.trim_ascii() == b"[]";
     match reply.header("x-consul-default-acl-policy") {

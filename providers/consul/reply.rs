@@ -111,8 +111,8 @@ impl Listed {
 impl Node {
     pub(super) fn instance(self, call: &'static str) -> Result<Instance, String> {
         let mut instance = Instance::from_call(call);
-        // The main address needs no network name: it is repeated among the tagged addresses, where
-        // `network=` can select it.
+        // Add the node's main address without a network name. Consul lists the same address again
+        // in `TaggedAddresses`, so a query can still select it with `network=`.
         if !self.address.is_empty() {
             instance.addresses.push(address(&self.address)?);
         }
@@ -146,8 +146,8 @@ fn with_service(node: Node, service: Service, call: &'static str) -> Result<Inst
     Ok(instance)
 }
 
-/// Converts an entry of `status/peers`. Its port is dropped, because agents cannot join through the
-/// Raft port.
+/// Converts a Raft peer address from Consul's `status/peers` to an instance. Drops the port,
+/// because agents cannot join through the Raft port.
 pub(super) fn peer(text: &str) -> Result<Instance, String> {
     let (host, _port) = place::parse(text)?;
     Ok(Instance::from_call(PEERS).with_address(Address::from_host(host)))

@@ -1,10 +1,11 @@
 //! The addresses of host names: records of type A and AAAA.
 //!
-//! It queries both types. A name without records marks the result as incomplete, unless
-//! `min_records=0` is set: the name may appear later, and an agent must not bootstrap a new cluster
-//! in the belief that it has no peers. A name server failure always marks the result as incomplete.
-//! The provider works with every service that offers names over DNS: Consul, Nomad, Docker Swarm's
-//! `tasks.<service>`, Cloud Map, Fly.io.
+//! The provider queries both record types. It works with any service that publishes names over DNS,
+//! such as Consul, Nomad, Docker Swarm's `tasks.<service>`, Cloud Map and Fly.io.
+//!
+//! If a name has no records, the result is marked as incomplete, unless `min_records=0` is set. The
+//! records may appear later, so an agent must not conclude that it has no peers and bootstrap a new
+//! cluster. If a name server fails, the result is always marked as incomplete.
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,5 @@
-//! A provider outside the crate: `provider=rack racks=a,b` finds the machines that an inventory
-//! lists in each rack.
+//! Shows how to implement a provider outside this crate. The query `provider=rack racks=a,b` asks
+//! an inventory service for the machines in racks `a` and `b`.
 
 use quorate_providers::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Io, Key, Keys, LOGIN_KEYS,

@@ -1,13 +1,16 @@
-//! Addresses that a program prints, with go-netaddrs' protocol and extensions.
+//! `provider=exec`: runs a program and reads addresses from its output.
 //!
-//! Protocol: <https://github.com/hashicorp/go-netaddrs>, read 2026. The program prints addresses
-//! separated by white space and exits with code 0, or exits with another code and prints the reason
-//! on standard error. Extensions: quotes in the command, ports, JSON, and an exit code for
-//! incomplete results. A single invalid word makes the whole output invalid, and so does an empty
-//! output: an empty list is `[]`. The command is not passed to a shell. The program gets the
-//! variables `PATH`, `HOME`, `LANG` and those that `environment` names, so that it gets no secrets
-//! by accident. Errors quote the last line of its standard error, so a program must not print
-//! secrets there.
+//! The protocol is that of <https://github.com/hashicorp/go-netaddrs>, read 2026. On success, the
+//! program prints addresses separated by white space and exits with code 0. On failure, it prints
+//! the reason on standard error and exits with another code. This provider also supports quotes in
+//! the command, ports, JSON output, and an exit code for incomplete results.
+//!
+//! The output is rejected if it is empty or contains any invalid word. To report no addresses, the
+//! program prints `[]`.
+//!
+//! The command is not passed to a shell. To keep secrets from the program, it inherits only `PATH`,
+//! `HOME`, `LANG` and the variables listed in the `environment` key. Errors quote the last line of
+//! its standard error, so it must not print secrets there.
 
 mod argv;
 mod printed;
@@ -128,7 +131,8 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
     let mut environment: BTreeMap<String, String> = passed.collect();
     let path = || PATH.to_owned();
     environment.entry("PATH".to_owned()).or_insert_with(path);
-    // Time out before the lookup does, so that the error can name the program.
+    // Give the program only 90% of the lookup's time. It then times out first, and the error can
+    // name the program.
     let own = lookup.limits.deadline.mul_f64(0.9);
     Ok(Command {
         argv,
@@ -147,7 +151,7 @@ const fn kind(error: &ExecError) -> Kind {
     }
 }
 
-/// Adds the program's exit code and its last line on standard error.
+/// Adds the program's exit code and the last line of its stderr to `error`.
 fn with_exit_status(error: ResolveError, output: &Output) -> ResolveError {
     let end = output.code.map_or_else(
         || "ended by a signal".to_owned(),

@@ -37,8 +37,9 @@ fn is_json_list(text: &str) -> bool {
     inside.is_some_and(|inside| inside.starts_with(['"', '{', '[', ']']))
 }
 
-/// Parses one word of output, optionally in double quotes: `ip`, `ip:port` or `name:port`. A name
-/// without a port is rejected, because it is more likely a word of some message than a host.
+/// Parses one word of the program's output as `ip`, `ip:port` or `name:port`, optionally in double
+/// quotes. A name needs a port. Otherwise the words of a stray log message would be taken for host
+/// names.
 fn address(word: &str, call: &'static str) -> Result<Instance, String> {
     let inner = word
         .strip_prefix('"')

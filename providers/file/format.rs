@@ -17,7 +17,8 @@ pub(super) enum Format {
 }
 
 impl Format {
-    /// The format that the query names, or else that of the file's extension.
+    /// Chooses the file's format. `word` is the format given in the query, if any. Otherwise the
+    /// file extension decides.
     pub(super) fn of(word: Option<&str>, path: &Path) -> Self {
         let ending = path.extension().and_then(|ending| ending.to_str());
         let ending = ending.map(str::to_lowercase);

@@ -1,7 +1,6 @@
-//! Test cases for the grammar, one row each. Rows with a number are cases of go-discover; the
-//! others have a name.
+//! Table-driven test cases for the `key=value` parser. The numbered cases come from go-discover.
 //!
-//! For an error, a row also has the column of the caret under the text.
+//! A case that expects an error also gives the column at which the error message must point.
 
 use super::Broken::{Syntax, Unbalanced, Unterminated};
 use super::{Broken, Mistake, Picture, parse};

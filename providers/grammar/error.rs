@@ -180,12 +180,13 @@ impl GrammarError {
         }
     }
 
-    /// The byte of the text where the mistake is, or the text's length if something is missing at
-    /// the end.
+    /// Returns the byte offset of the error in the config string. If the string ends too early,
+    /// this is its length.
     ///
-    /// It is the first byte of: a key that has no `=`, occurs twice or is one too many; an `=` that
-    /// should not be there; whatever stands in place of a value; an opening quote that is not
-    /// closed; an escape sequence or line break that is not allowed.
+    /// The offset points at the start of the offending text. That may be a key (without `=`,
+    /// repeated, or over the limit on keys), a stray `=`, or the token found instead of a value. In
+    /// a quoted string, it may be the unclosed opening quote, an invalid escape sequence or a line
+    /// break.
     pub const fn at(&self) -> usize {
         self.at
     }
@@ -200,7 +201,7 @@ impl GrammarError {
         &self.mistake
     }
 
-    /// Applies `change` to each name that the error quotes from the string.
+    /// Applies `change` to each key name stored in the error.
     pub(crate) fn map_names(mut self, change: impl Fn(&mut String)) -> Self {
         match &mut self.mistake {
             Mistake::MissingEquals { key, after } | Mistake::MissingValue { key, after } => {

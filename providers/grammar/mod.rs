@@ -1,10 +1,11 @@
 //! The grammar of a config string: `key=value key="quoted value" ...`.
 //!
-//! This module does no I/O. It knows no providers or keys: it converts text to pairs and pairs to
-//! text. The rules and errors are those of go-discover (`config.go` at commit 010b5c1), because
-//! users bring their strings from there. There are three differences: an escape sequence whose
-//! bytes are not UTF-8 is a syntax error, every written string can be read back, and the length and
-//! the number of keys are limited.
+//! This module converts between text and key-value pairs. It does no I/O and knows nothing about
+//! providers. The rules and errors follow go-discover (`config.go` at commit 010b5c1), so that
+//! users can reuse their existing strings.
+//!
+//! There are three differences. Escape sequences must decode to valid UTF-8. Everything that this
+//! module writes can be parsed again. The string's length and its number of keys are limited.
 
 #[cfg(test)]
 mod cases;
@@ -120,7 +121,7 @@ fn read_pairs(text: &str, pairs: &mut Vec<Pair>) -> Result<(), (usize, Mistake)>
     Ok(())
 }
 
-/// Writes pairs with unique keys, so that [`parse`] returns the same ones.
+/// Formats `pairs` as a config string that [`parse`] reads back unchanged. The keys must be unique.
 pub(crate) fn write<'a>(
     f: &mut impl fmt::Write,
     pairs: impl IntoIterator<Item = (&'a str, &'a str)>,

@@ -12,8 +12,8 @@ use unicode_width::UnicodeWidthChar as _;
 /// The mask for secrets.
 pub(crate) const MASK: &str = "****";
 
-/// Maximum number of columns before the caret, and from the caret on. Together they fill one line
-/// of a wide terminal.
+/// How much of a long config string an error shows, in columns: `(before, after)` the error's
+/// position. The sum fills one line of a wide terminal.
 const COLUMNS_MAX: (usize, usize) = (100, 60);
 
 /// Marks a place where the text was cut.
@@ -28,8 +28,8 @@ pub struct Picture {
 }
 
 impl Picture {
-    /// Shows a string with a caret under the character at byte `at`, or after its end. Each of the
-    /// `masked` byte ranges, which are sorted and do not overlap, becomes `****`.
+    /// Renders `text` with a `^` under byte offset `at`, which may be the end of the text. Replaces
+    /// each byte range in `masked` with `****`. The ranges must be sorted and must not overlap.
     pub(crate) fn new(text: &str, at: usize, masked: &[Range<usize>]) -> Self {
         let mut cells = Vec::new();
         let mut caret = None;
@@ -85,8 +85,8 @@ impl fmt::Display for Picture {
     }
 }
 
-/// How many of the characters fit into `columns`. A combining mark counts as one column too,
-/// otherwise a line could have any number of them.
+/// Returns how many of `chars` fit into `columns`. Zero-width characters, such as combining marks,
+/// count as one column so that the line's length stays bounded.
 fn fitting<'a>(chars: impl Iterator<Item = &'a char>, columns: usize) -> usize {
     let mut taken = 0;
     chars

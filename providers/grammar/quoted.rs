@@ -7,8 +7,8 @@ use std::fmt;
 
 use super::Broken;
 
-/// Why a quoted string is invalid, and the error's byte offset within the quotes. The offset is
-/// `None` if the error is the unclosed opening quote.
+/// An error in a quoted string: its kind and its byte offset, counted from just after the opening
+/// quote. The offset is `None` if the closing quote is missing.
 type Fault = (Broken, Option<usize>);
 
 /// Parses a quoted string. `inside` starts just after the opening quote. Returns the unescaped text
@@ -29,7 +29,7 @@ pub(super) fn read(inside: &str) -> Result<(String, usize), Fault> {
     Err((Broken::Unbalanced, None))
 }
 
-/// Writes `text`, quoting it only if it would not parse back unchanged otherwise.
+/// Writes `text` as a key or value. Adds quotes if it is empty or contains special characters.
 pub(super) fn write(f: &mut impl fmt::Write, text: &str) -> fmt::Result {
     let needs_quotes = |c: char| c.is_whitespace() || c.is_control() || "\"\\=".contains(c);
     if !text.is_empty() && !text.chars().any(needs_quotes) {
@@ -52,7 +52,7 @@ pub(super) fn write(f: &mut impl fmt::Write, text: &str) -> fmt::Result {
 /// Decodes the content between the quotes.
 ///
 /// # Errors
-/// The byte of the content at which it is invalid.
+/// Returns the byte offset of the error in `content`.
 fn decode(content: &str) -> Result<String, usize> {
     let mut bytes = Vec::with_capacity(content.len());
     // Map each decoded byte to its offset in `content`, so that an error can point at an escape

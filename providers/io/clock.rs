@@ -50,8 +50,8 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock that stands still until a task waits for it, and then jumps to the end of the wait.
-/// Clones share the time.
+/// A simulated clock for tests. Sleeping advances it by the requested time instead of waiting, and
+/// nothing else moves it. Clones share the same time.
 #[derive(Debug, Clone, Default)]
 pub struct FakeClock {
     millis: Arc<AtomicU64>,

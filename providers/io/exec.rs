@@ -24,7 +24,8 @@ pub struct Command {
     pub environment: BTreeMap<String, String>,
     /// After this time the program and all its children are killed.
     pub deadline: Duration,
-    /// Maximum number of bytes on standard output, and on standard error.
+    /// Maximum size of the program's output in bytes. The limit applies to stdout and stderr
+    /// separately.
     pub output_bytes_max: usize,
 }
 
@@ -104,7 +105,8 @@ struct Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // Do not signal a reaped child, for which `id()` is `None`: its pid may have been reused.
+        // `id()` returns `None` once the child has been reaped. Send no signal then, because its
+        // pid may belong to another process by now.
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         if let Some(pid) = id.and_then(Pid::from_raw) {
             // Ignore the error: the whole process group may have exited already.
@@ -113,13 +115,14 @@ impl Drop for Group {
     }
 }
 
-/// Refuses a program that every user may write to, or replace in its directory.
+/// Fails if any user could change the program, because the file or its directory is world-writable.
 async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     /// Mode bit: others may write.
     const WRITABLE: u32 = 0o002;
     /// Mode bit of a directory: only the owner of a file may replace it.
     const STICKY: u32 = 0o1000;
-    // Let a missing file pass this check, as mode 0. Starting the program reports that error.
+    // Treat a missing file as mode 0, which passes the check. The attempt to start the program then
+    // reports that it is missing.
     let mode = async |path: &Path| tokio::fs::metadata(path).await.map_or(0, |at| at.mode());
     let refused = |path: &Path| {
         let path = path.display().to_string();
@@ -162,7 +165,8 @@ async fn run(command: Command) -> Result<Output, ExecError> {
     let ends = async {
         let (stdout, stderr) =
             tokio::try_join!(bounded(stdout, bytes_max), bounded(stderr, bytes_max))?;
-        // Reap the child last: until then its pid is reserved, so its group can be killed safely.
+        // Reap the child only after reading its output. Reaping frees its pid for reuse, and after
+        // that it is no longer safe to kill its process group.
         let status = group.child.wait().await.map_err(Stop::Failed)?;
         Ok((status, stdout, stderr))
     };
@@ -187,8 +191,10 @@ enum Stop {
     Failed(io::Error),
 }
 
-/// Reads a child's stdout or stderr to the end. Fails as soon as it exceeds `bytes_max`, instead of
-/// truncating: a child that can no longer write to one stream may keep the other open forever.
+/// Reads a child's stdout or stderr to the end. Fails as soon as the output exceeds `bytes_max`.
+///
+/// Truncating the output instead could leave the caller waiting: a child that can no longer write
+/// to stdout may keep stderr open forever, or vice versa.
 async fn bounded(from: Option<impl AsyncRead + Unpin>, bytes_max: usize) -> Result<Vec<u8>, Stop> {
     let mut bytes = Vec::new();
     let Some(from) = from else { return Ok(bytes) };
@@ -203,7 +209,8 @@ async fn bounded(from: Option<impl AsyncRead + Unpin>, bytes_max: usize) -> Resu
     Ok(bytes)
 }
 
-/// Programs with fixed results. No other program exists.
+/// A fake for tests that returns a preset output for each known command. Any other command is
+/// reported as not found.
 #[derive(Debug, Clone, Default)]
 pub struct FakeExec {
     programs: BTreeMap<Vec<String>, Output>,

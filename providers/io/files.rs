@@ -13,8 +13,8 @@ use tokio::io::AsyncReadExt as _;
 use super::BoxFuture;
 use crate::grammar::Shown;
 
-/// Maximum length of a path in an error, in characters: somewhat more than one file name may have
-/// on Linux.
+/// Errors truncate a path to this many characters. That leaves room for the longest file name that
+/// Linux allows.
 const PATH_CHARS_MAX: usize = 300;
 
 /// The content of a file.

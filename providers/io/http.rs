@@ -12,8 +12,8 @@ use super::BoxFuture;
 
 /// Sends requests.
 pub trait Http: fmt::Debug + Send + Sync {
-    /// Sends a request and reads the whole response. It stops as soon as the body is larger than
-    /// the request allows. Dropping the future closes the connection.
+    /// Sends a request and reads the whole response. Fails as soon as the response body exceeds
+    /// `request.body_bytes_max`. Dropping the future closes the connection.
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>>;
 
     /// Like [`Http::send`], but the server's certificate must be valid for `server_name` instead of

@@ -1,8 +1,8 @@
 //! All access to the outside: network, files, environment, programs and clock.
 //!
-//! Each kind of I/O has a real and a simulated implementation. Only some vendors' SDKs bypass this
-//! module; tests redirect those with an endpoint setting. [`Io::new`] enables the environment, DNS
-//! and the clock. The other kinds return errors until they are added.
+//! Each kind of I/O has a real implementation and a fake for tests. Some vendors' SDKs bypass this
+//! module, so tests redirect them with an endpoint setting. [`Io::new`] provides only the
+//! environment, DNS and the clock. Other I/O fails until a method such as `with_http` enables it.
 
 mod clock;
 pub(crate) mod dns;
@@ -116,9 +116,9 @@ impl Io {
         self
     }
 
-    /// Logs the default region or project that a provider searched, so that an empty result can
-    /// tell the user where it looked. Example: `region eu-west-1 (from the instance)`. The entry
-    /// goes to the `Notes` passed to `with_notes`, if any.
+    /// Records which region or project the provider chose by default, such as `region eu-west-1
+    /// (from the instance)`. If the lookup finds nothing, the user is told where it searched. Does
+    /// nothing unless `with_notes` was called.
     pub fn searched(&self, place: &str) {
         if let Some(notes) = &self.notes {
             notes.add_place(place);

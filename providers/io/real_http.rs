@@ -1,7 +1,8 @@
 //! HTTP over the network, with reqwest and rustls.
 //!
-//! Connections are kept for each [`Route`], so that the pages of a lookup share one. It uses no
-//! settings from the environment, decompresses no responses, and follows no redirects.
+//! Requests with the same proxy and TLS settings ([`Route`]) share a connection pool, so a lookup
+//! can fetch all its pages over one connection. The client reads no settings from the environment,
+//! decompresses no responses, and follows no redirects.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -21,8 +22,9 @@ use super::tls::{self, Mode};
 /// runs only a handful of different provider queries.
 const CLIENTS_MAX: usize = 16;
 
-/// How long an HTTP client is cached. Its replacement rereads the system's root certificates. This
-/// is short enough to pick up a new CA soon, and long enough for all pages of a lookup.
+/// How long an HTTP client is reused. Each new client reloads the system's root certificates, so a
+/// new CA is trusted within this time. Five minutes is still long enough to fetch all pages of a
+/// lookup.
 const CLIENT_LIFETIME: Duration = Duration::from_mins(5);
 
 /// Time limit for a connection including TLS. It allows three retransmissions of a lost SYN packet.
@@ -111,10 +113,12 @@ impl RealHttp {
     }
 }
 
-/// If the TLS server name (SNI) is overridden, returns the real host and the name to send instead.
+/// Prepares to send a TLS server name (SNI) that differs from the URL's host. Returns a resolver
+/// for the real host, and the name to send.
 ///
-/// reqwest always sends the host of the URL, so the name goes into the URL and is resolved to the
-/// real host. That is impossible with a proxy, which would resolve the name itself.
+/// reqwest always takes the SNI from the URL. The caller therefore puts the name into the URL, and
+/// the resolver maps it back to the real host. Returns `None` if there is a proxy, because the
+/// proxy would resolve the name itself.
 fn sni_override<'a>(route: &Route, mode: &'a Mode) -> Option<(FixedHost, &'a str)> {
     match mode {
         Mode::Renamed {
@@ -145,8 +149,8 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
     let mut config = tls::config(route, mode)?;
     let mut builder = Client::builder();
     if let Some((host, _)) = sni_override(route, mode) {
-        // Disable HTTP/2. It would ignore the `Host` header and send the URL's host, which has been
-        // replaced by the TLS server name.
+        // To override the TLS server name, that name is put into the URL, and only the `Host`
+        // header has the real host. Disable HTTP/2, which would ignore the header and use the URL.
         config.alpn_protocols.retain(|protocol| protocol != b"h2");
         builder = builder.dns_resolver(host);
     }
@@ -196,7 +200,8 @@ async fn read(mut response: Response, bytes_max: usize) -> Result<Reply, HttpErr
     }
 }
 
-/// The causes of an error, on one line, without the URL, which may contain a secret.
+/// Formats an error and its causes on one line. Omits the request's URL, which may contain a
+/// secret.
 fn causes(error: reqwest::Error) -> String {
     crate::error::causes(&error.without_url())
 }

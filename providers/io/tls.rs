@@ -16,11 +16,13 @@ use super::http::{HttpError, Request, Route};
 /// How a connection uses TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// No TLS, so the system's roots, which are slow to load, are not needed.
+    /// The request uses no TLS. This mode skips loading the system's root certificates, which is
+    /// slow.
     Plain,
     /// Each certificate must be valid for the host to which the connection is made.
     Standard,
-    /// The certificate of `host` must be valid for `name`. A proxy is still verified as usual.
+    /// When connecting to `host`, verifies its certificate against `name` instead. A proxy's
+    /// certificate is still verified against the proxy's own name.
     Renamed {
         host: ServerName<'static>,
         name: ServerName<'static>,
@@ -38,7 +40,8 @@ impl Mode {
                 host: parse("the host", request.url.host_str().unwrap_or_default())?,
                 name: parse("the TLS server name", name)?,
             },
-            // The connection to a proxy may use TLS even for an `http` URL.
+            // Skip the TLS setup only if there is no proxy. Even for an `http` URL, the connection
+            // to a proxy may use TLS.
             ("http", _) if request.route.http_proxy.is_none() => Self::Plain,
             _ => Self::Standard,
         })
@@ -80,8 +83,8 @@ pub(super) fn config(route: &Route, mode: &Mode) -> Result<ClientConfig, HttpErr
     Ok(config)
 }
 
-/// Loads the root certificates from `pem`, or else from the system. An empty system store is
-/// accepted until TLS is used, because a minimal container may need only `http` URLs.
+/// Loads the root certificates from `pem`, or from the system if `pem` is `None`. It is not an
+/// error here if the system has none, because a minimal container may use only `http` URLs.
 fn roots(pem: Option<&[u8]>) -> Result<RootCertStore, HttpError> {
     let mut roots = RootCertStore::empty();
     match pem {
@@ -113,7 +116,8 @@ pub(super) fn wrong(what: &'static str, why: &dyn ToString) -> HttpError {
     HttpError::Route { what, why }
 }
 
-/// The standard verifier, with the name replaced as [`Mode::Renamed`] describes.
+/// Verifies one host's certificate against a different name; see [`Mode::Renamed`]. All checks are
+/// delegated to rustls's standard verifier.
 #[derive(Debug)]
 struct RenamingVerifier {
     inner: Arc<WebPkiServerVerifier>,

@@ -1,5 +1,5 @@
-//! Region and access key, for vendors that need both. They come from the query, or else from this
-//! machine's metadata.
+//! Finds the region and access key for cloud APIs that need both. If the query does not give them,
+//! they are read from this machine's metadata service.
 
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
-//! Facts about this machine that identify its cloud without using the network.
+//! Collects local evidence of which cloud this machine runs in, without using the network.
 //!
-//! It reads the firmware strings that every user may read, the kernel's command line, files that
-//! vendors leave on disk, and the variables that an orchestrator sets in each container.
+//! The evidence consists of world-readable firmware (DMI) strings, the kernel's command line,
+//! vendor-specific files, and environment variables that orchestrators set in containers.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,7 +13,8 @@ use crate::Io;
 /// The directory in which Linux shows the firmware strings.
 const DMI: &str = "/sys/class/dmi/id/";
 
-/// The firmware strings that are read. Only root can read the serial numbers and `product_uuid`.
+/// The firmware (DMI) files used to detect the cloud. The serial numbers and `product_uuid` are
+/// left out, because only root can read them.
 pub(super) const STRINGS: [&str; 7] = [
     "bios_vendor",
     "board_vendor",
@@ -39,8 +40,8 @@ pub(super) const VARIABLES: [&str; 2] =
 /// Maximum size of a file that is read. A kernel command line is at most 4 KiB.
 const BYTES_MAX: usize = 4 << 10;
 
-/// The values found on this machine, keyed by their entry in [`STRINGS`], [`FILES`] or
-/// [`VARIABLES`].
+/// The firmware strings, file contents and environment variables that reveal this machine's cloud.
+/// Each key is a name from [`STRINGS`], [`FILES`] or [`VARIABLES`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Facts(BTreeMap<&'static str, String>);
 

@@ -9,9 +9,11 @@ use crate::{Instance, Kind, Query, QueryError, ResolveError, Rest};
 /// instance group.
 pub(crate) const KEY: &str = "group_of";
 
-/// Checks that the query selects machines by tag or by instance group; otherwise it would match
-/// every machine of the account. `tag` lists the tag options, such as `tag_key`. All of them are
-/// required, unless the query sets `group_of` and no tag option at all.
+/// Requires the query to filter by tag or by instance group. An unfiltered query would match every
+/// machine of the account.
+///
+/// `tag` lists the keys that make up a tag filter, such as `tag_key` and `tag_value`. The query
+/// must set all of them. With `group_of`, it may instead set none of them.
 pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryError> {
     if query.value(KEY).is_some() && !tag.iter().any(|key| query.has(key)) {
         return Ok(());
@@ -26,8 +28,8 @@ pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryErro
     }
 }
 
-/// The error for a machine that is in no instance group. `kind` is the vendor's term for such a
-/// group. The error is retryable, because a new machine may take a while to be listed.
+/// Returns an error saying that machine `id` is in no instance group. `kind` is the vendor's term
+/// for such a group. The error is retryable, because the API may not list a new machine at once.
 pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
     let cause = format!(
         "{id} is in no {kind}; tag the machines and ask for the tag, as in `provider=auto tag_key=role tag_value=server`"
@@ -47,8 +49,8 @@ pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance
     }
 }
 
-/// For `group_of=<machine id>`, returns the ids of all machines in that machine's instance group;
-/// `None` if the query has no `group_of`. `machines` yields each machine's id and group id.
+/// Returns the ids of all machines in the same instance group as the machine named by `group_of=`.
+/// Returns `None` if the query has no such key. `machines` yields each machine's id and group id.
 pub(crate) fn members<'a>(
     rest: &Rest<'_>,
     kind: &str,

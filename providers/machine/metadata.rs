@@ -1,9 +1,9 @@
 //! A client for the instance metadata service of the cloud that this machine runs in.
 //!
-//! Requests do not use a proxy, because only the machine itself can reach the service. A session
-//! token is always used where the service has one, and a response header that identifies the
-//! service is verified. Addresses, headers and tokens are those of the vendors' own clients, read
-//! 2026.
+//! Requests bypass any proxy, because only the machine itself can reach the service. If the service
+//! offers session tokens, the client always uses one. If the service identifies itself in a
+//! response header, the client checks that header. Addresses, headers and tokens follow the
+//! vendors' own clients, read 2026.
 
 use std::time::Duration;
 
@@ -21,12 +21,14 @@ const ASK: &str = "ask the machine's metadata service";
 /// Maximum length of an id or name. Azure and Oracle ids reach 200 characters.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// Timeout for one metadata request, including retries. A reachable service responds within
-/// milliseconds. Waiting longer does not help if it is unreachable, as when its IP hop limit
-/// excludes containers. After a timeout, the agent soon repeats the lookup.
+/// Timeout for one metadata request, including retries.
+///
+/// The service either responds within milliseconds or is unreachable, so waiting longer does not
+/// help. For example, a low IP hop limit keeps its responses from reaching containers. After a
+/// timeout, the agent soon repeats the lookup.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Requested lifetime of a token in seconds, longer than any lookup.
+/// The lifetime to request for a metadata session token, in seconds. The token outlasts any lookup.
 const TOKEN_SECONDS: &str = "300";
 
 /// The address that most clouds use.
@@ -47,8 +49,8 @@ enum Auth {
     Nothing,
     /// A header with a fixed value, which guards against server-side request forgery.
     Header(&'static str, &'static str),
-    /// A session token. The fields are the path that issues it, the header that sets its lifetime,
-    /// and the header that carries it in later requests.
+    /// Requests carry a session token. The fields are the path for requesting a token, the name of
+    /// the header for its lifetime, and the name of the header for the token itself.
     Token(&'static str, &'static str, &'static str),
 }
 
@@ -146,7 +148,8 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// The region of the machine in AWS, Alibaba, Tencent or IBM, or its zone in Exoscale.
+    /// Fetches this machine's region. Supports AWS, Alibaba, Tencent and IBM. In Exoscale, returns
+    /// the zone instead.
     pub(crate) async fn region(&self) -> Result<String, ResolveError> {
         match self.cloud {
             Cloud::Alibaba => self.needed("latest/meta-data/region-id").await,

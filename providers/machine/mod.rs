@@ -1,7 +1,7 @@
 //! Detects which cloud this machine is in, and reads the machine's metadata.
 //!
-//! Detection uses only local information. A metadata service is contacted only after its cloud has
-//! been detected, because on other networks its address could belong to anybody.
+//! Detection uses only local information. A metadata service is contacted only after the cloud has
+//! been detected. Outside that cloud, any host could be listening at the service's IP address.
 
 mod account;
 mod cloud;
@@ -20,8 +20,9 @@ pub(crate) use signs::recognise;
 
 use crate::{Kind, Lookup, ResolveError, Rest};
 
-/// The metadata service, if this machine is in the given cloud. It supplies defaults such as the
-/// region; on other machines these must be configured.
+/// Returns a client for the metadata service if this machine runs in `cloud`. Providers use it to
+/// fill in defaults such as the region. Outside `cloud`, returns `None`, and the user must
+/// configure those values.
 pub(crate) async fn inside<'a>(
     rest: &Rest<'a>,
     cloud: Cloud,
@@ -34,9 +35,10 @@ pub(crate) async fn inside<'a>(
     }
 }
 
-/// Returns the region to search: the value of `key` in the query, else this machine's region, else
-/// the key's environment variable. The variable comes last because it is often set to a different
-/// region for other tools.
+/// Returns the region to search. `key` is the query key that sets the region.
+///
+/// If the query lacks that key, uses this machine's region. The vendor's environment variable is
+/// the last resort, because it is often set to a different region for other tools.
 pub(crate) async fn region(
     rest: &Rest<'_>,
     cloud: Cloud,
@@ -62,7 +64,8 @@ pub(crate) async fn region(
     Ok(region)
 }
 
-/// Validates a region, because it becomes part of the host name that receives the credentials.
+/// Rejects a region with unexpected characters. The region becomes part of the API's host name, so
+/// a bad value could send the credentials to another host.
 pub(crate) fn check_region(rest: &Rest<'_>, key: &str, region: &str) -> Result<(), ResolveError> {
     if region
         .chars()
@@ -79,8 +82,9 @@ fn region_error(rest: &Rest<'_>, cause: &str) -> ResolveError {
         .with("cause", cause)
 }
 
-/// Records which region, project or namespace was searched and where that value came from, so that
-/// an empty result can be explained. Does nothing if the query sets `key` itself.
+/// Records that the provider used `place` as the default for `key`, such as a region or project. If
+/// the lookup finds nothing, the user is told this value and its origin. Does nothing if the query
+/// sets `key`.
 pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
     if lookup.query.value(key).is_some() {
         return;

@@ -1,10 +1,12 @@
 //! Detects the cloud by matching rules against the machine's [`Facts`].
 //!
 //! This module does no I/O. The rules come from cloud-init (`tools/ds-identify`), systemd
-//! (`hwdb.d/40-imds.hwdb`) and the vendors' own tools, all read 2026. Where the vendor's complete
-//! text is known, the whole text is compared: a "Google Search Appliance" is not in Google's cloud.
-//! A nested virtual machine has its own firmware strings and so counts as being in no cloud. That
-//! is intended, because metadata that it can reach describe the outer machine.
+//! (`hwdb.d/40-imds.hwdb`) and the vendors' own tools, all read 2026. A rule matches a whole
+//! firmware string if the exact string is known. A substring match would place a "Google Search
+//! Appliance" in Google's cloud.
+//!
+//! A VM nested inside a cloud VM has its own firmware strings, so no cloud is detected. That is
+//! intended, because the metadata service would describe the outer VM.
 
 use super::{Cloud, Facts};
 
@@ -24,8 +26,8 @@ pub(crate) enum Sign {
     Word(&'static str, &'static str),
 }
 
-/// The cloud detection rules; the first match wins. Orchestrators such as Kubernetes therefore come
-/// before the clouds that host them, and vendors before the platforms that they build on.
+/// The cloud detection rules. The first match wins, so Kubernetes and ECS come before the clouds
+/// that host them. Likewise, a vendor comes before the virtualisation platform that it uses.
 pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Kubernetes, Sign::Present("KUBERNETES_SERVICE_HOST")),
     (Cloud::Ecs, Sign::Present("ECS_CONTAINER_METADATA_URI_V4")),
@@ -116,7 +118,8 @@ pub(crate) fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
     signs.find(|(_, sign)| sign.is_in(facts))
 }
 
-/// Whether the machine is in this cloud, even if the program runs in a pod or task on it.
+/// Returns `true` if any detection rule for `cloud` matches. Several clouds can match: a pod on an
+/// EC2 machine is in both Kubernetes and AWS.
 pub(super) fn is_in(facts: &Facts, cloud: Cloud) -> bool {
     SIGNS
         .iter()
@@ -135,8 +138,8 @@ impl Sign {
         })
     }
 
-    /// The rule's pattern, quoted for display. The full value that it matched is not shown, because
-    /// a kernel command line may contain secrets.
+    /// Returns the text that the rule looks for, quoted for display. Messages show this instead of
+    /// the matched value, which could be a kernel command line containing secrets.
     pub(crate) fn value(self) -> String {
         match self {
             Self::Present(_) => String::new(),

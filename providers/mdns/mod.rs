@@ -1,10 +1,11 @@
 //! Finds the instances of a service on the local network, by multicast DNS.
 //!
-//! DNS-based service discovery (RFC 6763) over multicast DNS (RFC 6762). Every second, a query asks
-//! for the service, and for the missing details of the instances that have answered. The lookup
-//! ends after two seconds without new information. Records that do not belong to the service are
-//! ignored, because responders may announce other things at any time. Link-local IPv6 addresses are
-//! left out: they can only be used with the name of an interface.
+//! This is DNS-based service discovery (RFC 6763) over multicast DNS (RFC 6762). The lookup sends a
+//! query every second. It asks for the service's instances, and for any ports and addresses still
+//! missing. The lookup ends after two seconds without new information.
+//!
+//! Records of other services are ignored, because responders may announce them at any time.
+//! Link-local IPv6 addresses are left out, because they are usable only with an interface name.
 
 mod records;
 #[cfg(test)]
@@ -48,8 +49,8 @@ const OPERATION: &str = "query the local network";
 /// Interval between queries, the minimum that RFC 6762, section 5.2 allows.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// Once an instance has responded, the lookup ends after this many rounds without new records. This
-/// allows for responders that delay their response by half a second.
+/// The lookup ends after this many one-second query rounds bring no new records, provided that it
+/// has found an instance. This leaves time for responders that delay their reply by half a second.
 const QUIET_ROUNDS: u32 = 2;
 
 /// The default timeout, as in go-discover.

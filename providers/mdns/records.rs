@@ -16,8 +16,8 @@ use crate::{Address, Instance};
 /// Class IN with the unicast-response bit set (RFC 6762, section 5.4).
 const CLASS: u16 = 0x8001;
 
-/// Maximum number of questions per query, besides the one for the service. With 60-byte names, the
-/// query still fits into one packet.
+/// Each mDNS query asks for the service's instances, plus at most this many missing records. With
+/// 60-byte names, the query then still fits into one packet.
 const QUESTIONS_MAX: usize = 16;
 
 /// Port and host of an instance.
@@ -84,7 +84,8 @@ impl Records {
         message.to_vec()
     }
 
-    /// Adds the records of a message that belong to the service. Invalid messages are ignored.
+    /// Parses an mDNS response, and stores the records about the service being looked up. Ignores
+    /// an invalid message.
     pub(super) fn take(&mut self, message: &[u8]) {
         let Ok(message) = Message::from_vec(message) else {
             return;

@@ -60,9 +60,10 @@ pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     shown.chars().map(visible).collect()
 }
 
-/// Redacts a key name that an error quotes. The name may be part of a secret: in `password=my
-/// secret`, the parser takes `secret` for a key. It is kept only if it is a known key, or if the
-/// redacted form of `text` shows it anyway.
+/// Redacts `name`, a key quoted in an error, if it could be part of a secret. For example, in
+/// `password=open sesame` the parser takes `sesame` for a key.
+///
+/// `name` stays visible if it is a known key, or if the redacted form of `text` shows it anyway.
 fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
     let redactor = for_pairs(pairs, all);
     let shown = scan::replaced(text, &redactor.masks(text, pairs), MASK);
@@ -114,8 +115,8 @@ fn position(pairs: &[Pair], error: &QueryError, redactor: Redactor<'_>) -> Optio
     }
 }
 
-/// Selects the key definitions for redacting a config string, by its first `provider=` pair. This
-/// works even if the rest of the string is malformed.
+/// Returns a redactor for the provider named in the first `provider=` pair. The rest of the config
+/// string may be malformed.
 fn for_pairs<'a>(pairs: &[Pair], all: &'a [Table]) -> Redactor<'a> {
     let named = pairs.iter().find(|pair| pair.key == "provider");
     for_provider(named.map_or("", |pair| &pair.value), all)

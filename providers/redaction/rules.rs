@@ -50,7 +50,7 @@ const LOCATION_SUFFIXES: &[&str] = &["_file", "_path", "_url"];
 /// Decides from the providers' key definitions which parts of a `provider=...` string are secret.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Redactor<'a> {
-    /// The keys of the provider that the string names; `None` if there is no such provider.
+    /// The keys of the provider selected by `provider=`. `None` if that provider is unknown.
     pub(super) own: Option<Keys>,
     /// The keys of every provider.
     pub(super) all: &'a [Table],
@@ -74,9 +74,9 @@ impl Redactor<'_> {
         name == "provider" || self.own_keys().any(|key| key.name == name)
     }
 
-    /// Whether the value of the key `name` is secret. If the selected provider defines the key,
-    /// that definition decides. Any other key is secret if some provider marks it so or its name
-    /// suggests it.
+    /// Returns `true` if the value of the key `name` is secret. If the selected provider declares
+    /// the key, that declaration decides. Otherwise the key is secret if any provider says so, or
+    /// if `name` looks like a secret's name.
     pub(super) fn is_secret(&self, name: &str) -> bool {
         match self.own_keys().find(|key| key.name == name) {
             Some(key) => key.secret,
@@ -84,12 +84,12 @@ impl Redactor<'_> {
         }
     }
 
-    /// Whether a word is a key of any provider, or an obvious misspelling of a key of this
-    /// provider.
+    /// Returns `true` if `word` is recognisable as a key name, and therefore safe to show. This
+    /// covers the keys of all providers, and obvious misspellings of the selected provider's keys.
     pub(super) fn is_known(&self, word: &str) -> bool {
         let typos = word.chars().count() / 4;
-        // `addr_type` is listed here because users copy it from examples for `aws`, and this build
-        // may not include that provider.
+        // Always recognise `addr_type`, even in a build without the `aws` provider. Users copy this
+        // key from AWS examples.
         matches!(word, "provider" | "addr_type")
             || SECRETS.contains(&word)
             || self.all_keys().any(|key| key.name == word)
@@ -136,15 +136,17 @@ impl Redactor<'_> {
             value_at,
         } in pairs
         {
-            // An unknown key after a redacted value may be the rest of that secret.
+            // Hide an unknown key that follows a redacted value. In `password=a b=c`, the "key" `b`
+            // may be part of the password.
             if !is_name(key) || (follows_mask && !self.is_known(key)) {
                 masks.push(key_at.clone());
             }
             let is_public = self.accepts(key) && !self.is_secret(key);
             let parts = self.value_masks(key, value);
             follows_mask = !is_public || !parts.is_empty();
-            // `parts` has offsets into the unescaped value. They do not apply to text with escape
-            // sequences, so such a value is redacted in full or not at all.
+            // `parts` holds the secret ranges of the unescaped value. Escape sequences shift these
+            // offsets in the original text. If such a value contains any secret, redact the whole
+            // value.
             let raw = text
                 .get(value_at.clone())
                 .filter(|raw| is_public && !raw.contains('\\'));
@@ -161,8 +163,8 @@ impl Redactor<'_> {
     /// The byte ranges to redact in an otherwise public value, such as the password in a URL.
     fn value_masks(&self, name: &str, value: &str) -> Vec<Range<usize>> {
         let urls = Urls::of(value);
-        // Redact an invalid value after its first `=`: the user may have written `NAME=secret`
-        // where only a variable's name was expected.
+        // If the value is invalid, hide everything after the first `=` in it. The key may expect
+        // the name of an environment variable, and the user may have written `NAME=secret`.
         let is_invalid = self
             .own_keys()
             .any(|key| key.name == name && key.judge(value).is_err());
@@ -195,8 +197,8 @@ impl Redactor<'_> {
     }
 }
 
-/// Whether `text` is one plain word. It must not contain a separator such as `=`, `:` or a space,
-/// because a secret could follow the separator.
+/// Returns `true` if `text` is a single word, without separators such as `=`, `:` or a space. Text
+/// like `token:abc` is not safe to show as a name, because it may contain a secret.
 pub(super) fn is_name(text: &str) -> bool {
     let is_part = |c: char| !c.is_whitespace() && !c.is_control() && !"=\"'\\:/?@,;&".contains(c);
     !text.is_empty() && text.chars().all(is_part)

@@ -8,14 +8,16 @@ use std::ops::Range;
 /// The positions of the URLs in a string, and of their parts that must be redacted.
 #[derive(Debug, Default)]
 pub(super) struct Urls {
-    /// The range of each URL, from its `://` on.
+    /// The byte range of each URL, excluding the scheme before `://`.
     spans: Vec<Range<usize>>,
-    /// The ranges of users, passwords, query values and fragments.
+    /// The byte ranges to redact in the URLs: `user:password`, query parameter values and
+    /// fragments.
     pub(super) masks: Vec<Range<usize>>,
 }
 
 impl Urls {
-    /// Finds the URLs of a string. A URL without a scheme counts only if it is the whole text.
+    /// Finds the URLs in `text` by their `://`. If there is none, treats all of `text` as a URL
+    /// without a scheme, such as `user:password@host`.
     pub(super) fn of(text: &str) -> Self {
         let mut urls = Self::default();
         let mut from = 0;
@@ -74,9 +76,11 @@ impl Urls {
     }
 }
 
-/// The length of the `user:password` part of `url`, which is given without its scheme (RFC 3986,
-/// section 3.2.1). Unescaped characters in the password are tolerated: in `user:pa/ss@host`, `pa`
-/// is not a port number, so the password extends to the `@`.
+/// Returns the length of the leading `user:password` in `url` (RFC 3986, section 3.2.1), or 0 if
+/// there is none. The caller has already removed the scheme.
+///
+/// The password may contain unescaped characters. `user:pa/ss@host` looks like `host:port/path`,
+/// but `pa` is not a number, so everything before the `@` counts as credentials.
 fn userinfo_len(url: &str, has_scheme: bool) -> usize {
     let end = url.find(['/', '?', '#']).unwrap_or(url.len());
     let authority = url.get(..end).unwrap_or_default();
@@ -89,8 +93,8 @@ fn userinfo_len(url: &str, has_scheme: bool) -> usize {
     position.unwrap_or(0)
 }
 
-/// The byte offset after the first word that names a secret, as in `token=...`, `token: ...` and
-/// `--token ...`. Words inside URLs are ignored.
+/// Finds the first word that introduces a secret, as in `token=...`, `token: ...` or `--token ...`.
+/// Returns the byte offset after that word. Ignores words inside URLs.
 pub(super) fn after_secret_name(
     text: &str,
     urls: &Urls,

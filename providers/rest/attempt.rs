@@ -22,17 +22,17 @@ const BACKOFF_INITIAL: Duration = Duration::from_millis(250);
 /// API requests may be longer.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// Initial upper bound of the random delay that is added after a throttled response, on top of the
-/// delay that the API requests. The bound doubles with each attempt.
+/// When the API throttles a call, the retry waits for the requested delay plus a random extra. This
+/// is the maximum extra for the first retry. It doubles with each attempt.
 ///
-/// The delay spreads out the retries of agents that start together. The value comes from 20,000
-/// simulated starts of 200 agents against an API that allows 20 calls per second. With 6 s, 1.7 %
-/// of the agents needed a fifth call; with 7 s, 0.3 %; with 8 s or more, none. The extra 2 s are a
-/// margin for slow machines.
+/// The extra delay spreads out the retries of agents that start together. The value comes from
+/// 20,000 simulated starts of 200 agents against an API that allows 20 calls per second. At 6 s,
+/// 1.7 % of the agents needed a fifth call. At 7 s, 0.3 % did, and at 8 s none. The remaining 2 s
+/// are a margin for slow machines.
 const JITTER_INITIAL: Duration = Duration::from_secs(10);
 
-/// The timeout of one attempt is the lookup timeout divided by this number, which leaves time to
-/// retry an attempt that hangs.
+/// One attempt may take a third of the lookup's timeout. If a request hangs, there is still time to
+/// retry it.
 const ATTEMPT_TIMEOUT_DIVISOR: u32 = 3;
 
 /// Maximum number of redirects followed in one attempt.
@@ -170,8 +170,8 @@ fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
         HttpError::Connect { .. } | HttpError::Broken { .. } => (Kind::Unavailable, true),
         HttpError::Cut { .. } => (Kind::Answer, true),
         HttpError::TooLarge { .. } => (Kind::Answer, false),
-        // The TLS or proxy settings are unusable. This is not reported as an invalid query, because
-        // a certificate file can be fixed while the agent runs.
+        // The TLS or proxy settings are unusable. Avoid `Kind::Query`, which would stop all further
+        // lookups: an operator can fix a certificate file while the agent runs.
         HttpError::Route { .. } => (Kind::Unavailable, false),
         HttpError::Shut => (Kind::Internal, false),
     };

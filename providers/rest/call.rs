@@ -12,8 +12,9 @@ use super::{Rest, attempt};
 use crate::io::Reply;
 use crate::{Kind, ResolveError, decode_text, text};
 
-/// Clock skew above which a rejected signed request is signed again with the server's time. Vendors
-/// tolerate five minutes or more; Amazon's SDKs also use a threshold of four.
+/// If the API rejects a signed request and the local clock is off by more than this, the request is
+/// signed again with the server's time. Vendors tolerate a skew of five minutes or more. Amazon's
+/// SDKs also use four minutes.
 const SKEW_MAX: Duration = Duration::from_mins(4);
 
 /// A request builder for one API call.
@@ -119,8 +120,10 @@ impl<'r> Call<'r> {
         &self.url
     }
 
-    /// Sends the call, and parses the response as JSON. `T` should have required fields: with
-    /// `#[serde(default)]` on its list, an unrelated JSON object would parse as an empty list.
+    /// Sends the call, and parses the response as JSON.
+    ///
+    /// Do not put `#[serde(default)]` on the field of `T` that holds the results. An unrelated JSON
+    /// object would then parse as an empty list instead of failing.
     ///
     /// # Errors
     /// Like [`Call::send`], and [`Kind::Answer`] for an empty body, a web page, or JSON with an
@@ -198,8 +201,8 @@ impl<'r> Call<'r> {
         Box::pin(attempt::with_retries(&again)).await
     }
 
-    /// Returns the server's time if the server rejected a signed request and the local clock is off
-    /// by more than [`SKEW_MAX`].
+    /// Decides whether to sign a rejected request again. If the local clock differs from the
+    /// response's `Date` header by more than [`SKEW_MAX`], returns the server's time to sign with.
     fn corrected_time(&self, reply: &Reply) -> Option<SystemTime> {
         self.rest.signer.as_ref()?;
         let theirs = httpdate::parse_http_date(reply.header("date")?).ok()?;

@@ -58,7 +58,7 @@ pub struct Rest<'a> {
     secrets: Vec<Secret>,
     judge: Judge,
     signer: Option<Arc<dyn Signer>>,
-    /// The deadline, as elapsed time on the clock of the lookup's [`crate::Io`].
+    /// The deadline for this client's calls. It is compared with `Clock::elapsed`.
     until: Duration,
 }
 
@@ -69,9 +69,10 @@ impl fmt::Debug for Rest<'_> {
 }
 
 impl<'a> Rest<'a> {
-    /// Creates a client for the URL in the query's `endpoint` key, or for the `endpoint` argument
-    /// if that key is not set. Applies the options from [`crate::HTTP_KEYS`] and the environment.
-    /// Call it once per lookup.
+    /// Creates an API client. Call this once per lookup.
+    ///
+    /// `endpoint` is the default base URL, which the user can override with `endpoint=`. Proxy and
+    /// TLS settings come from the query ([`crate::HTTP_KEYS`]) and the environment.
     ///
     /// # Errors
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for an invalid
@@ -90,9 +91,9 @@ impl<'a> Rest<'a> {
         })
     }
 
-    /// Returns a client for another server in the same lookup, such as a token service. It keeps
-    /// the proxy and TLS settings and the deadline, drops the credentials, and ignores the query's
-    /// `endpoint` key.
+    /// Returns a client for a second server, such as a token service. The new client inherits the
+    /// deadline and the proxy and TLS settings, but no credentials. The query's `endpoint=` does
+    /// not override `base`.
     ///
     /// # Errors
     /// [`Kind::Query`] if `base` is not a base URL.
@@ -127,8 +128,8 @@ impl<'a> Rest<'a> {
         self
     }
 
-    /// Moves the deadline to at most `time` from now, so that one zone or region that hangs does
-    /// not use up the whole lookup timeout.
+    /// Shortens this client's deadline to at most `time` from now. Use it per zone or region, so
+    /// that a single unresponsive zone cannot use up the whole lookup's time.
     #[must_use]
     pub fn within(mut self, time: Duration) -> Self {
         let now = self.lookup.io.clock().elapsed();
@@ -171,7 +172,8 @@ impl<'a> Rest<'a> {
         self
     }
 
-    /// Adds the credentials of [`crate::LOGIN_KEYS`]. Call this if the provider accepts those keys.
+    /// Adds the query's bearer token or basic authentication to every request. Call this if the
+    /// provider accepts [`crate::LOGIN_KEYS`].
     ///
     /// # Errors
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for a user without
@@ -194,8 +196,8 @@ impl<'a> Rest<'a> {
     }
 
     fn with_secret(mut self, name: HeaderName, secret: &Secret) -> Self {
-        // A token that is not valid in a header, for example because of a line break, is left out,
-        // and the API responds with 401.
+        // Omit the header if the token contains invalid characters, such as a line break. The API
+        // then responds with 401.
         if let Ok(mut value) = HeaderValue::from_str(secret.reveal()) {
             value.set_sensitive(true);
             self.headers.insert(name, value);
@@ -247,8 +249,9 @@ impl<'a> Rest<'a> {
         self.lookup.error(kind, operation)
     }
 
-    /// The error to return when even an unfiltered machine list is empty. Some APIs silently omit
-    /// machines that the token may not read, so this points to a missing permission.
+    /// Returns a "permission denied" error for an API that lists no machines even without a filter.
+    /// Some APIs report no error for a missing permission, and just omit the machines that the
+    /// token may not read.
     pub(crate) fn no_visible_machines(&self, operation: &'static str, hint: &str) -> ResolveError {
         let error = self.error(Kind::Denied, operation);
         error
@@ -256,7 +259,7 @@ impl<'a> Rest<'a> {
             .with("hint", hint)
     }
 
-    /// Masks the registered secrets in a string received from the API.
+    /// Replaces this client's tokens and passwords with `****` in text received from the API.
     fn scrub(&self, text: &str) -> String {
         let mask = |text: String, secret: &Secret| text.replace(secret.reveal(), "****");
         self.secrets.iter().fold(text.to_owned(), mask)

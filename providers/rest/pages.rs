@@ -36,7 +36,7 @@ impl<'r> Pages<'r> {
         if !self.seen.insert(cursor.to_owned()) {
             return Err(error().with("reply", "the pagination loops back to an earlier page"));
         }
-        // `seen` does not count the first page, which has no cursor; hence `>=`.
+        // The first page has no cursor, so the page about to be fetched is number `seen.len() + 1`.
         let pages_max = self.rest.lookup().limits.pages;
         if self.seen.len() >= pages_max {
             let error = error().with("reply", "more pages than the limit");
@@ -45,7 +45,7 @@ impl<'r> Pages<'r> {
         Ok(())
     }
 
-    /// The call for the next page, from its absolute or relative link.
+    /// Builds the request for the next page from `link`, which may be absolute or relative.
     ///
     /// # Errors
     /// Like [`Pages::turn`], and [`Kind::Answer`] if the link leads to another server, which must
@@ -66,8 +66,9 @@ impl<'r> Pages<'r> {
 type Split<P, T> = fn(P) -> (Vec<T>, Option<String>);
 
 impl Call<'_> {
-    /// Fetches all entries of a list that is paginated by links. `split` returns a page's entries
-    /// and its link to the next page. This call's query parameters are applied to every link.
+    /// Fetches every page of a list by following its "next" links, and returns all entries. `split`
+    /// extracts the entries and the link from a page. The first request's query parameters are
+    /// repeated for every page.
     pub(crate) async fn all<P: DeserializeOwned, T>(
         &self,
         split: Split<P, T>,

@@ -45,8 +45,8 @@ pub(super) const fn is_transient(kind: Kind) -> bool {
 /// Amazon's.
 const MILLIS: [&str; 3] = ["retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry-after"];
 
-/// JSON pointer to the retry delay, in seconds, in a response from Hetzner's Robot API, which sends
-/// no `Retry-After` header.
+/// Hetzner's Robot API sends its retry delay in the response body instead of `Retry-After`. This is
+/// the JSON pointer to that delay, which is in seconds.
 const INTERVAL: &str = "/error/interval";
 
 /// The retry delay that a response requests. A vendor header in milliseconds takes precedence over
@@ -103,10 +103,11 @@ const MESSAGES: &[&str] = &[
     "/messages/0/default_message",
 ];
 
-/// Maximum number of bytes of an error body that are searched for an XML element.
+/// Only this many bytes at the start of an XML error response are searched.
 const ERROR_BYTES_MAX: usize = 16 << 10;
 
-/// The text of the first XML element with this name and without attributes.
+/// Returns the text between the first `<name>` and `</name>` in an XML body. An element with
+/// attributes does not match.
 pub(crate) fn element<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
     let body = body.get(..ERROR_BYTES_MAX).unwrap_or(body);
     let text = std::str::from_utf8(body).ok()?;
@@ -115,8 +116,8 @@ pub(crate) fn element<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
     Some(inner.trim()).filter(|inner| !inner.is_empty())
 }
 
-/// The vendor's error code: from Amazon's XML or JSON, where a namespace may precede it, or from
-/// Azure's JSON.
+/// Extracts the error code from an Amazon (XML or JSON) or Azure (JSON) error response. Strips the
+/// `namespace#` prefix that Amazon's JSON may have.
 pub(crate) fn code(body: &[u8]) -> Option<String> {
     if let Some(code) = element(body, "Code") {
         return Some(code.to_owned());

@@ -1,11 +1,13 @@
 //! Services in DNS: records of type SRV (RFC 2782) with their ports.
 //!
-//! The keys `service`, `proto` and `domain` are go-discover's; `name` is the complete name. The
-//! targets are resolved to IPv4 and IPv6 addresses, unless `targets=names` is set. If one of
-//! several targets cannot be resolved, the result is marked as incomplete. A single target `.`
-//! means that the service does not exist, which gives an empty result. No record at all is an
-//! error, unless `min_records=0` is set. Priority and weight become tags, and do not affect the
-//! order: agents try all addresses.
+//! The query gives the DNS name either whole, as `name`, or in go-discover's three parts:
+//! `service`, `proto` and `domain`. Each record's target host is resolved to IPv4 and IPv6
+//! addresses, unless `targets=names` is set. If only some targets can be resolved, the result is
+//! marked as incomplete.
+//!
+//! A single record with the target `.` means that the service does not exist, and gives an empty
+//! result. A name without any SRV record is an error, unless `min_records=0` is set. Priority and
+//! weight become tags. They do not affect the order, because agents try all addresses.
 
 #[cfg(test)]
 mod tests;
@@ -109,7 +111,8 @@ impl Provider for Services {
     }
 }
 
-/// The target host of an SRV record, and the instance that will receive its addresses.
+/// An SRV record whose target is not resolved yet. The addresses of `host` are later added to
+/// `instance`.
 struct Service {
     host: Arc<str>,
     instance: Instance,

@@ -1,5 +1,5 @@
-//! The clock of the tokio runtime, for tests that pause it: requests that hang then take simulated
-//! time, like delays.
+//! A clock for tests that pause tokio's time. Unlike `FakeClock`, it also advances while a request
+//! hangs.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -47,8 +47,8 @@ pub(crate) enum Hostile {
 }
 
 impl Hostile {
-    /// The error kind that a provider must report for this response, unless it has its own error
-    /// codes.
+    /// Returns the error kind that a provider must report for this response. A provider that
+    /// interprets vendor-specific error codes may differ.
     pub(crate) const fn kind(self) -> Kind {
         match self {
             Self::Hang | Self::Endless => Kind::Timeout,

@@ -1,5 +1,7 @@
-//! A mock HTTP server for provider tests. A `Tape` replays a list of `Take`s in order, each an
-//! expected request with its response. It can also send faulty responses.
+//! A mock HTTP server for provider tests.
+//!
+//! A `Take` is one expected request and the response to send. A `Tape` is a server that works
+//! through a list of `Take`s in order. It can also send faulty responses.
 //!
 //! ```ignore
 //! let tape = Tape::play([
@@ -40,7 +42,8 @@ use crate::{
     RealHttp, ResolveError, resolve_within,
 };
 
-/// The limits of lookups in these tests, small so that bad responses take no time.
+/// The limits for lookups in provider tests. They are low, so that endless or oversized responses
+/// fail quickly.
 pub(crate) const LIMITS: Limits = Limits {
     deadline: Duration::from_secs(30),
     pages: 20,
@@ -85,7 +88,8 @@ impl Drop for Tape {
 }
 
 impl Tape {
-    /// Plays these responses in order, and nothing else.
+    /// Starts a mock server that expects exactly the requests in `takes`, in order, and sends their
+    /// responses.
     pub(crate) async fn play(takes: impl IntoIterator<Item = Take>) -> Self {
         let takes = takes.into_iter().collect();
         Self::start(State {
@@ -154,13 +158,14 @@ impl Tape {
             .with_notes(&self.notes)
     }
 
-    /// Resolves a query, to which `endpoint=` with this server is added.
+    /// Runs the query `text` against this mock server, by appending `endpoint=<server URL>`.
     pub(crate) async fn resolve(&self, text: &str) -> Result<Answer, ResolveError> {
         let query = Query::parse(&format!("{text} endpoint={}", self.url())).unwrap();
         resolve_within(&query, &self.io(), &self.limits).await
     }
 
-    /// Like [`Tape::resolve`], with the runtime's clock, which advances while a response hangs.
+    /// Like [`Tape::resolve`], but uses tokio's clock. The default fake clock would not count the
+    /// time spent waiting for a response.
     #[cfg(any(feature = "azure", feature = "gce"))]
     pub(crate) async fn resolve_in_time(&self, text: &str) -> Result<Answer, ResolveError> {
         let query = Query::parse(&format!("{text} endpoint={}", self.url())).unwrap();

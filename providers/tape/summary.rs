@@ -25,7 +25,7 @@ pub(crate) fn fate(answer: &Answer, name: &str) -> Fate {
     found.unwrap().1.clone()
 }
 
-/// The fate of an instance that was left out for this reason.
+/// Shorthand for `Fate::Dropped`, the outcome for an instance that the lookup excluded.
 pub(crate) fn dropped(why: &str) -> Fate {
     Fate::Dropped(why.to_owned())
 }

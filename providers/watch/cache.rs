@@ -63,7 +63,8 @@ impl Cache {
         Self { directory }
     }
 
-    /// The last answer of a query and its time; `None` if there is no valid file.
+    /// Loads the cached addresses of `query`, and the time of the lookup that found them. Returns
+    /// `None` if the cache file is missing or invalid.
     pub(super) async fn load(&self, query: &Query) -> Option<(Vec<Contact>, SystemTime)> {
         let (path, text) = (self.path(query), query.to_string());
         let read = tokio::task::spawn_blocking(move || read(&path));
@@ -153,7 +154,8 @@ fn write(directory: &Path, path: &Path, stored: &Stored) -> io::Result<()> {
         .mode(0o700)
         .create(directory)?;
     let temporary = path.with_extension(format!("{}.new", std::process::id()));
-    // Do not write into a leftover file of an interrupted write: its mode may differ.
+    // An interrupted write may have left the temporary file behind. Delete it instead of reusing
+    // it, because its permissions may be wrong.
     if let Err(error) = fs::remove_file(&temporary)
         && error.kind() != io::ErrorKind::NotFound
     {
@@ -170,7 +172,8 @@ fn write(directory: &Path, path: &Path, stored: &Stored) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// The 64-bit FNV-1a hash, for a file name that is the same in every build.
+/// Hashes a query to name its cache file. Uses 64-bit FNV-1a, so that every build computes the same
+/// name.
 fn hash(text: &str) -> u64 {
     let step = |sum: u64, byte: u8| (sum ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     text.bytes().fold(0xcbf2_9ce4_8422_2325, step)

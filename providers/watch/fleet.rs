@@ -17,7 +17,7 @@ use crate::{
     Kind, Lookup, Provider, Registry, Reply, Request, ResolveError, Rest, Seen,
 };
 
-/// The number of agents. Each has an instance in the list.
+/// The number of simulated agents. The fake API lists one machine for each.
 const AGENTS: u32 = 200;
 
 /// The simulated API's rate limit in calls per second, which is also its burst size.

@@ -19,14 +19,15 @@
 //! # }
 //! ```
 //!
-//! Each query has its own task, time limit and interval, so one that hangs or fails does not delay
-//! the others. A contact stays until a complete answer lacks it: errors and partial answers remove
-//! nothing, and an [`Update`] says how old the information is.
+//! Each query has its own task, time limit and interval, so a slow or failing query does not delay
+//! the others. An address is reported as removed only when a fully successful lookup no longer
+//! finds it. Failed and partial lookups remove nothing. Each [`Update`] says how old its addresses
+//! are.
 //!
-//! After a complete answer, the next lookup follows after the refresh interval, or earlier if the
-//! answer is valid for less time. After an error or a partial answer, it follows when [`Retry`]
-//! says, or after a delay that doubles each time. Jitter is added to each delay, so that many
-//! agents do not ask at the same moment.
+//! After a complete answer, the query is repeated at the refresh interval, or sooner if the
+//! answer's TTL is shorter. After an error or a partial answer, [`Retry`] selects either the delay
+//! that the API requested or exponential backoff. Every delay has jitter, so that many agents do
+//! not ask at the same moment.
 
 mod cache;
 #[cfg(test)]
@@ -93,7 +94,8 @@ impl Watch {
         }
     }
 
-    /// Adds a query. [`Update::source`] is its number, counted from zero.
+    /// Adds a query to poll. Queries are numbered from zero in the order added, and
+    /// [`Update::source`] holds that number.
     #[must_use]
     pub fn with_query(mut self, query: Query) -> Self {
         self.queries.push(query);
@@ -121,10 +123,12 @@ impl Watch {
         self
     }
 
-    /// Stores the last complete answer of each query in a file in this directory, with mode 0600
-    /// and at most 4 MiB. It contains addresses, ports, ids, zones and names, and the query with
-    /// its secrets masked, but no tags. At the next start it is reported at once, marked as old. A
-    /// damaged file, or one of another query, is ignored.
+    /// Caches each query's last complete answer in `folder`. After a restart, the watch reports the
+    /// cached answer at once, marked as old.
+    ///
+    /// Each query has one file, with mode 0600 and at most 4 MiB. The file holds the redacted query
+    /// and each host's address, port, id, zone and name, but no tags. It is ignored if it is
+    /// damaged or belongs to another query.
     #[must_use]
     pub fn with_cache(mut self, folder: impl Into<PathBuf>) -> Self {
         self.shared.cache = Some(Arc::new(Cache::new(folder.into())));

@@ -14,12 +14,12 @@ pub(super) const REFRESH_MIN: Duration = Duration::from_secs(1);
 /// Backoff after the first error; jitter takes off up to half. It doubles with each error.
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 
-/// Backoff after the first partial answer. It is longer than after an error, because the contacts
-/// that were found are enough to join, and an API that fails partly is probably overloaded.
+/// The initial backoff after a lookup that failed only in part. It is longer than after a total
+/// failure: the addresses found are enough to join the cluster, and the API is probably overloaded.
 const BACKOFF_PARTIAL: Duration = Duration::from_secs(10);
 
-/// Minimum range of the jitter added to a `Retry-After` delay, so that clients do not all retry at
-/// once.
+/// A random delay is added to `Retry-After`, so that clients do not all retry at once. Its upper
+/// bound is at least this long, and grows with repeated failures.
 const JITTER_MIN: Duration = Duration::from_secs(10);
 
 /// Limits for the interval of a query.
@@ -31,8 +31,9 @@ pub(super) struct Bounds {
     pub(super) refresh: Duration,
 }
 
-/// The delay until the next lookup; `None` if no further one is needed. `failures` is the number of
-/// consecutive lookups without a complete answer, including this one.
+/// Returns the delay until the next lookup, or `None` if the query has failed permanently.
+/// `failures` counts consecutive failed or partial lookups, including the one that produced
+/// `outcome`.
 pub(super) fn delay(
     outcome: Result<&Answer, &ResolveError>,
     failures: u32,
@@ -59,8 +60,9 @@ pub(super) fn delay(
         Ok(answer) => {
             let retries = answer.gaps.iter().map(|gap| gap.error.retry());
             let pauses = retries.map(|retry| again(BACKOFF_PARTIAL, retry));
-            // Wait for the longest delay that any failed part of the lookup needs. A permanent
-            // failure adds no delay of its own, but is retried too, as the whole query is repeated.
+            // Each zone or page that failed has its own retry delay, so wait for the longest.
+            // Permanent failures have no delay. If all failures are permanent, repeat the query at
+            // the normal interval.
             Some(pauses.flatten().max().unwrap_or(refresh))
         }
     };

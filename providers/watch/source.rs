@@ -1,4 +1,4 @@
-//! One query of a watch: looks it up, compares, reports changes, and waits.
+//! The task that polls one query, and sends an update whenever the result changes.
 
 use std::time::Duration;
 
@@ -56,7 +56,8 @@ pub(super) async fn run(mut state: Update, shared: Shared, sender: Sender<Update
     }
 }
 
-/// Records an answer. Only a complete answer removes contacts and is cached.
+/// Applies a lookup's answer to `state`. A complete answer replaces the known addresses and is
+/// cached on disk. A partial answer removes no addresses.
 async fn apply(state: &mut Update, answer: Answer, shared: &Shared) {
     (state.error, state.is_cached, state.gaps) = (None, false, answer.gaps);
     if !state.gaps.is_empty() {

@@ -17,8 +17,8 @@ pub struct Update {
     pub source: usize,
     /// The query; it shows secrets as `****`.
     pub query: Query,
-    /// All known contacts, sorted. Contacts of earlier answers stay until a complete answer lacks
-    /// them.
+    /// All known addresses, sorted. An address is removed only when a fully successful lookup no
+    /// longer finds it.
     pub contacts: Vec<Contact>,
     /// The parts of the last lookup that failed, such as one zone. While there are any, no contacts
     /// are removed.
@@ -57,8 +57,9 @@ impl Update {
         }
     }
 
-    /// Whether some contacts may be outdated: they come from the stored answer, or the last lookup
-    /// gave no complete answer. [`Update::since`] says how old they are.
+    /// Returns `true` if `contacts` may be outdated. That is the case if they come from the disk
+    /// cache, or if the last lookup failed in whole or in part. [`Update::since`] says how old they
+    /// are.
     pub const fn is_old(&self) -> bool {
         self.is_cached || self.error.is_some() || !self.gaps.is_empty()
     }

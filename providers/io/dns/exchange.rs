@@ -1,7 +1,8 @@
 //! One query to one name server.
 //!
-//! It uses UDP, and TCP if the response does not fit. The socket is connected, so it receives only
-//! from the server, and reports at once if no server listens there.
+//! The query is sent over UDP, and repeated over TCP if the response is truncated. The UDP socket
+//! is connected to the server. It therefore ignores other senders, and fails at once if nothing
+//! listens on the server's port.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -103,8 +104,8 @@ async fn over_tcp(server: SocketAddr, question: &Message) -> Result<Message, Net
     reply.ok_or(NetError::Message("the response does not match the query"))
 }
 
-/// Whether a message replies to a question. Replies that report a format error need not repeat the
-/// question.
+/// Returns `true` if `reply` is the response to `question`. An empty question section is accepted,
+/// because a server may omit that section when it reports a format error.
 fn is_answer(reply: &Message, question: &Message) -> bool {
     let is_same = reply.queries == question.queries || reply.queries.is_empty();
     reply.metadata.id == question.metadata.id && is_same

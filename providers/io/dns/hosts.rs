@@ -13,8 +13,8 @@ pub(super) fn text() -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// The addresses of a name in the text of a hosts file, IPv4 and IPv6; empty if it does not have
-/// the name.
+/// Returns the IPv4 and IPv6 addresses of `host` in `text`, the content of a hosts file. The result
+/// is empty if `host` is not listed.
 pub(super) fn addresses(text: &str, host: &str) -> Vec<IpAddr> {
     let bare = |name: &str| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
     let host = bare(host);

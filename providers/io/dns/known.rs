@@ -1,7 +1,7 @@
 //! The result of resolving a name, which may be partial.
 //!
-//! This module does no I/O. If the query for one address family fails, the addresses of the other
-//! are still used, and the error is kept.
+//! This module does no I/O. IPv4 and IPv6 addresses come from separate queries. If only one query
+//! fails, the result holds both its error and the other query's addresses.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -13,15 +13,18 @@ use super::{DnsError, Kept, Record, RecordData, RecordKind};
 pub struct Known {
     /// Its addresses.
     pub ips: Vec<IpAddr>,
-    /// How long `ips` stays valid: the smallest TTL of its records; `None` if unknown.
+    /// How long the addresses stay valid. This is the smallest TTL of their DNS records, or `None`
+    /// if unknown.
     pub ttl: Option<Duration>,
-    /// The error of an address family whose query failed, or the reason why `ips` is empty.
+    /// Why addresses are missing. It can be set while `ips` is not empty, for example if the A
+    /// query succeeded and the AAAA query failed.
     pub error: Option<DnsError>,
 }
 
 impl Known {
-    /// Merges the results of a name's A and AAAA queries. A failed query is always reported in
-    /// `error`. "No such record" is reported only if no query found an address.
+    /// Merges the results of a name's A and AAAA queries. A failure such as a timeout is always
+    /// stored in `error`. A "no such record" response is stored only if neither query found an
+    /// address.
     pub(super) fn merged(outcomes: Vec<Result<Vec<Record>, DnsError>>) -> Self {
         let mut known = Self::default();
         let mut absent = None;

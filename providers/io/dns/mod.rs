@@ -1,10 +1,10 @@
 //! Resolves host names, and sends other queries to name servers.
 //!
-//! This module implements the resolver logic itself, because operators expect the behaviour that
-//! `resolv.conf` describes. Resolver libraries have their own server order, cache and timeouts.
+//! This module has its own resolver, because operators expect `resolv.conf` to be followed.
+//! Resolver libraries use their own server order, cache and timeouts instead.
 //!
-//! Errors distinguish three cases: the name does not exist; it exists but has no such record; it is
-//! unknown whether it has one. The last case must never be taken for one of the others.
+//! Errors distinguish three cases: the name does not exist, the name has no record of the requested
+//! type, or the query failed. A failed query must never be taken as proof that a record is absent.
 
 mod exchange;
 mod hosts;
@@ -33,7 +33,7 @@ use super::BoxFuture;
 /// The result of resolving a name: its IPv4 and IPv6 addresses. `Ok` is never empty.
 pub type Found = Result<Vec<IpAddr>, DnsError>;
 
-/// Like [`Found`], with the time for which the addresses are valid; `None` if unknown.
+/// The result of resolving a name: its addresses and their TTL. The TTL is `None` if unknown.
 pub type Kept = Result<(Vec<IpAddr>, Option<Duration>), DnsError>;
 
 /// Why a name has no address.
@@ -70,7 +70,8 @@ pub enum DnsError {
 }
 
 impl DnsError {
-    /// Whether it is certain that there is no such record.
+    /// Returns `true` if the name or record is known not to exist, and `false` if the query merely
+    /// failed.
     pub const fn is_absence(&self) -> bool {
         matches!(self, Self::NoName { .. } | Self::NoAddress { .. })
     }
@@ -79,7 +80,8 @@ impl DnsError {
 /// A query to name servers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Question {
-    /// The name as written. Without a dot at the end, the system's search list applies.
+    /// The name to look up. Unless it ends with a dot, the search domains in `resolv.conf` are
+    /// tried too.
     pub name: String,
     /// The record type.
     pub kind: RecordKind,
@@ -136,20 +138,19 @@ pub trait Dns: fmt::Debug + Send + Sync {
     /// All addresses of a name, IPv4 and IPv6. Dropping the future ends the lookup.
     fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Found>;
 
-    /// Like [`Dns::addresses`], with the time for which they are valid: the shortest one of all
-    /// records involved, zero for the hosts file, and `None` if the implementation does not know
-    /// it.
+    /// Like [`Dns::addresses`], but also returns the smallest TTL of the records. The TTL is zero
+    /// for addresses from the hosts file, and `None` if the resolver does not know it.
     fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
         let found = self.addresses(host);
         Box::pin(async move { Ok((found.await?, None)) })
     }
 
-    /// Resolves `host` for all record types in `kinds` at once, so that the search list expands it
-    /// to the same fully qualified name for each. If `server` is given, it is asked instead of the
-    /// hosts file and the system's servers.
+    /// Resolves `host` for all record types in `kinds`. Separate lookups could each match a
+    /// different search domain, so this method resolves the types together. If `server` is given,
+    /// it replaces the hosts file and the system's name servers.
     ///
-    /// The default implementation uses [`Dns::ask`]. If that is unsupported, it filters the result
-    /// of `addresses_kept`.
+    /// The default implementation calls [`Dns::ask`]. If the resolver does not support `ask`, this
+    /// method calls `addresses_kept` and keeps the requested address families.
     fn known<'a>(
         &'a self,
         host: &'a str,

@@ -1,8 +1,8 @@
 //! Applies the search list to unqualified names, and asks several name servers in order.
 //!
-//! It follows resolv.conf(5), with one difference: if the name servers fail or time out for one
-//! candidate name, the search ends. Trying the next search domain could return the addresses of
-//! unrelated machines.
+//! The search follows resolv.conf(5), with one difference: it stops at the first server failure or
+//! timeout. If the query for `db.a.example` fails, moving on to `db.b.example` could return the
+//! addresses of unrelated machines.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
@@ -27,8 +27,8 @@ enum Miss {
     Unknown(NetError),
 }
 
-/// Queries all these record types for one candidate name after another, until a name has any
-/// record, or a query fails. Returns one answer for each type, in their order.
+/// Resolves `host`, trying each search domain in turn. Stops when a query returns a record or
+/// fails. Returns one result per record type, in the order of `kinds`.
 pub(super) async fn ask(
     host: &str,
     kinds: &[RecordType],
@@ -115,7 +115,8 @@ async fn ask_servers(
     Err(Miss::Unknown(last))
 }
 
-/// The servers in order, starting with the first one, or with a random one if `rotate` is set.
+/// Returns the name servers in the order to try them. With `options rotate` in `resolv.conf`, the
+/// order starts at a random server.
 fn server_order(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
     let count = u64::try_from(settings.servers.len().max(1)).unwrap_or(1);
     // The standard library seeds `RandomState` randomly, and changes the seed each time.
@@ -150,7 +151,7 @@ fn extract_records(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Mis
     Err(Miss::NoRecord)
 }
 
-/// The records of this type. The response may also contain CNAME records.
+/// Returns the records of type `kind` in `reply`, skipping others such as CNAME records.
 fn records(reply: &Message, kind: RecordType) -> Vec<Record> {
     let of_kind = reply.answers.iter().filter(|one| one.record_type() == kind);
     let read = of_kind.filter_map(|record| {

@@ -17,7 +17,8 @@ use tokio::task::JoinHandle;
 pub(crate) enum Response {
     /// These records, valid for so many seconds.
     Records(u32, Vec<RData>),
-    /// Like `Records` over TCP. Over UDP, the response is truncated.
+    /// Sends a truncated response over UDP, and the full records over TCP. The fields are the TTL
+    /// in seconds and the records.
     Truncated(u32, Vec<RData>),
     /// The name does not exist.
     NoName,
@@ -71,8 +72,8 @@ pub(crate) fn address(ip: &str) -> RData {
 }
 
 impl DnsServer {
-    /// Starts a server with these names. Known names have no records of other types, and other
-    /// names do not exist.
+    /// Starts a name server that answers from `zone`. A query for an unlisted name gets "no such
+    /// name". A query for a listed name but another record type gets no records.
     pub(crate) async fn start(
         zone: impl IntoIterator<Item = (&str, RecordType, Response)>,
     ) -> Self {

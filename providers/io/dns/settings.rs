@@ -14,7 +14,7 @@ const PATH: &str = "/etc/resolv.conf";
 /// The default port of name servers.
 const PORT: u16 = 53;
 
-/// How many name servers are used. Further ones in the file are ignored, as by the C library.
+/// Only this many name servers from `resolv.conf` are used. The C library has the same limit.
 const SERVERS_MAX: usize = 3;
 
 /// How names are resolved.
@@ -75,8 +75,8 @@ impl Settings {
     }
 }
 
-/// The domains of the last `search` or `domain` line. Without such a line, the domain of the host
-/// name.
+/// Returns the search domains from the last `search` or `domain` line of `resolv.conf`. If there is
+/// no such line, uses the domain part of this machine's host name.
 fn search(config: &Config, of_host: impl FnOnce(&Config) -> Option<String>) -> Vec<Name> {
     let mut domains: Vec<String> = config.get_last_search_or_domain().cloned().collect();
     if config.get_search().is_none() && config.get_domain().is_none() {

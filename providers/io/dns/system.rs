@@ -1,8 +1,8 @@
 //! Resolves names as every other program on the machine does.
 //!
-//! If the hosts file has a name, only its addresses are used, for both address families. Otherwise
-//! the name servers are asked. The files are read for every lookup and nothing is cached, so that
-//! changes, for example by DHCP or a VPN, apply at once.
+//! If the hosts file lists a name, no name server is asked, even if the file has only IPv4 or only
+//! IPv6 addresses for it. Every lookup rereads the hosts file and `resolv.conf`, and nothing is
+//! cached. Changes made by DHCP or a VPN therefore apply at once.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -61,7 +61,8 @@ async fn answers(
     }
 }
 
-/// Resolves `host` from `file`, the content of the hosts file, or else asks the name servers.
+/// Looks up `host` in the hosts file first, then asks the name servers. `file` is the content of
+/// the hosts file.
 pub(super) async fn of_machine(
     file: &str,
     host: &str,
@@ -84,7 +85,8 @@ async fn of_servers(
     search::ask(host, &kinds, settings).await
 }
 
-/// The addresses that need no query: from the hosts file, and for `localhost`.
+/// Resolves `host` without a name server. Returns no addresses unless `host` is in the hosts file
+/// or is `localhost`.
 fn own(file: &str, host: &str) -> Vec<IpAddr> {
     let ips = hosts::addresses(file, host);
     let last = host.trim_end_matches('.').rsplit('.').next();
@@ -95,7 +97,8 @@ fn own(file: &str, host: &str) -> Vec<IpAddr> {
     ips
 }
 
-/// Converts the `ips` that match `kinds` to records. The TTL is zero: the hosts file may change.
+/// Converts addresses from the hosts file to DNS records of the types in `kinds`. Their TTL is
+/// zero, because the file may change at any time.
 fn chosen(host: &str, ips: &[IpAddr], kinds: &[RecordKind]) -> Result<Vec<Record>, DnsError> {
     let wanted = ips
         .iter()
