@@ -1,6 +1,6 @@
 //! The settings for sending metrics.
 
-/// Which metrics there are, and where they are sent.
+/// Settings that control which metrics are reported, and where they are sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TelemetryConfig {
     /// Host and port of a statsd server.

@@ -1,4 +1,4 @@
-//! The TLS settings of each block, and how they are combined for the server port and the API.
+//! Combines the `tls.*` configuration blocks into the TLS settings for the server port and the API.
 
 use std::path::PathBuf;
 
@@ -14,8 +14,9 @@ pub struct TlsBlocks {
     pub internal_rpc: TlsBlock,
 }
 
-/// The settings in `tls` that [`TlsBlocks`] does not hold. A `ca_path` is a directory with the CA's
-/// certificates, used if `ca_file` is not set.
+/// Holds `tls.https` and the `ca_path` settings. The other TLS settings are in [`TlsBlocks`].
+///
+/// A `ca_path` is a directory of CA certificates. It is used if `ca_file` is not set.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsExtras {
@@ -29,8 +30,8 @@ pub struct TlsExtras {
     pub https_ca_path: Option<PathBuf>,
 }
 
-/// A block such as `tls.defaults` or `tls.https`. Each field is the setting with the same name, or
-/// `None` if the block omits it.
+/// A TLS configuration block, such as `tls.defaults` or `tls.https`. Fields are named after their
+/// settings. A field is `None` if the block does not set it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsBlock {
     /// File with the CA's certificates.
@@ -50,9 +51,11 @@ pub struct TlsBlock {
 }
 
 impl TlsBlocks {
-    /// The TLS settings of the server port: `tls.internal_rpc`, falling back to `tls.defaults`.
-    /// `verify_server_hostname` implies `verify_outgoing`. A client agent has no server port, so
-    /// `verify_incoming` is turned off for a client without a certificate.
+    /// Returns the TLS settings for RPC between agents. Values come from `tls.internal_rpc`, or
+    /// from `tls.defaults` if unset there.
+    ///
+    /// `verify_server_hostname` implies `verify_outgoing`. A client agent without a certificate
+    /// ignores `verify_incoming`, since only servers listen for RPC.
     pub(super) fn of_rpc(
         &self,
         extras: &TlsExtras,
@@ -82,7 +85,8 @@ impl TlsBlocks {
         }
     }
 
-    /// Builds one port's TLS settings from its block and `ca_path`, falling back to `tls.defaults`.
+    /// Builds the TLS settings for one port. `own` is that port's configuration block, such as
+    /// `tls.https`. Unset values fall back to `tls.defaults`.
     fn of_port(
         &self,
         own: &TlsBlock,

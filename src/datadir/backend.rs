@@ -1,5 +1,5 @@
-//! The three backends of a data directory: a real directory, a `Store` such as a simulated disk,
-//! and memory.
+//! Storage backends for `DataDir`. Files live in a real directory, in a `Store` (such as a
+//! simulated disk), or in memory.
 
 use std::collections::HashMap;
 use std::fmt;

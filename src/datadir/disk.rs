@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::DataDirError;
 
-/// Maximum size of a file that is read or written here: 1 MiB. Valid records are far smaller, even
-/// with ten thousand addresses, and a stray file must not exhaust memory.
+/// Maximum size of a file that this module reads or writes (1 MiB). The limit keeps a stray file
+/// from exhausting memory. Valid files are far smaller, even if they list ten thousand addresses.
 pub(super) const BYTES_MAX: usize = 1 << 20;
 /// The file used to lock the directory.
 const LOCK: &str = "lock";
@@ -100,7 +100,8 @@ pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
     Ok(file)
 }
 
-/// Locks an existing directory without writing anything; `None` if it has no lock file.
+/// Locks an existing directory without writing to it. Returns `None`, and takes no lock, if the
+/// lock file does not exist.
 pub(super) fn lock_existing(dir: &Path) -> Result<Option<File>, DataDirError> {
     if !dir.metadata().map_err(failed("stat", dir))?.is_dir() {
         return Err(DataDirError::NotADirectory {
@@ -129,7 +130,8 @@ fn try_lock(file: &File, dir: &Path) -> Result<(), DataDirError> {
     }
 }
 
-/// The process id in a lock file. `None` if the holder has not written it yet.
+/// Reads the process id of the lock's holder from the lock file. Returns `None` if the holder has
+/// not written its id yet.
 fn holder(file: &File) -> Option<u32> {
     let mut text = String::new();
     file.take(32).read_to_string(&mut text).ok()?;
@@ -166,7 +168,8 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     Ok(Some(bytes))
 }
 
-/// Writes a file atomically and durably: temporary file, fsync, rename, fsync of the directory.
+/// Writes a file atomically and durably. Writes and syncs a temporary file, renames it into place,
+/// and then syncs the directory.
 pub(super) fn write(dir: &Path, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
     replace(dir, file, bytes, File::sync_all)?;
     sync_dir(dir)
@@ -217,7 +220,8 @@ fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
         .map_err(failed("sync directory", dir))
 }
 
-/// Maps a permission error to an error that says which user must own the directory.
+/// Returns a closure that converts an I/O error to a `DataDirError`. Permission and read-only
+/// errors become `ReadOnly`, whose message tells the operator how to fix the directory.
 fn refused<'a>(
     dir: &'a Path,
     path: &'a Path,

@@ -1,8 +1,10 @@
 //! The format of the `.record` files in the data directory: version, checksum, value.
 //!
-//! One byte of format version, 32 bytes of SHA-256 over version and value, then the value in
-//! postcard. Later formats must keep this header. The checksum detects torn and corrupt files; it
-//! does not authenticate.
+//! A file starts with a one-byte format version and a 32-byte SHA-256 checksum. The
+//! postcard-encoded value follows. Future versions must keep this header.
+//!
+//! The checksum covers the version and the value. It detects torn writes and corruption, but not
+//! tampering.
 
 use std::path::Path;
 

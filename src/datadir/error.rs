@@ -82,8 +82,8 @@ pub enum DataDirError {
         /// What is wrong with the value.
         why: &'static str,
     },
-    /// A raft log exists, but the `raft-id` file, which identifies the server it belongs to, is
-    /// missing.
+    /// A raft log exists, but the `raft-id` file is missing. That file identifies the server that
+    /// owns the log.
     #[error(
         "{} contains a raft log, but its raft-id file is missing; restore that file from a \
          backup of this same agent, or empty {} to start as a new agent",
@@ -98,8 +98,8 @@ pub enum DataDirError {
     },
 }
 
-/// Advice to the operator about a damaged file. Some files can simply be deleted, because they only
-/// serve as a cache or as an additional safeguard.
+/// Returns instructions for recovering from damage to the file at `path`. Some files are only
+/// caches or extra safeguards, so the operator can simply delete them.
 fn advice(path: &Path) -> &'static str {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("peers.record") => {

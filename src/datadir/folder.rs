@@ -11,8 +11,11 @@ use super::{DataDir, DataDirError, disk};
 type NamedFile = (String, Vec<u8>);
 
 impl DataDir {
-    /// The names and contents of a directory's regular files. Unreadable and oversized files are
-    /// logged and skipped. Empty if the directory is missing or the storage is not a real directory.
+    /// Reads all regular files in the subdirectory `folder`, and returns their names and contents.
+    /// Unreadable and oversized files are logged and skipped.
+    ///
+    /// Returns an empty list if `folder` does not exist, or if this `DataDir` is not on a real
+    /// disk.
     ///
     /// # Errors
     ///
@@ -42,13 +45,14 @@ impl DataDir {
         Ok(files)
     }
 
-    /// Writes a file in a directory atomically. With `is_synced` the file is durable on return;
-    /// otherwise it survives a process crash but perhaps not a power loss.
+    /// Atomically writes a file in the subdirectory `folder`. If `is_synced` is true, the file is
+    /// durable when this returns. Otherwise it survives a process crash, but may be lost in a power
+    /// failure.
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Io`], after which the old file or the new one is there. More than 1 MiB is
-    /// refused, because [`Self::files`] would not read it back.
+    /// Returns [`DataDirError::Io`] if the write fails. The file then has either its old or its new
+    /// content. Content over 1 MiB is rejected, because [`Self::files`] would not read it back.
     pub fn put_file(
         &self,
         folder: &str,

@@ -1,8 +1,9 @@
 //! The data directory: what an agent keeps across restarts.
 //!
-//! Locks the directory for one process, generates the ids stored in it, and replaces small records
-//! atomically. Never repairs or guesses: damage is an error that names the file and says what to
-//! do. See also [storage](crate::docs::storage).
+//! This module locks the directory so that only one process uses it. It also generates the agent's
+//! ids, and stores small values ("records") in atomically replaced files. It never tries to repair
+//! a damaged file. Instead, the error names the file and tells the operator what to do. See also
+//! [storage](crate::docs::storage).
 //!
 //! | file | holds |
 //! |---|---|
@@ -13,7 +14,7 @@
 //! | `raft/` | the raft log and snapshots |
 //! | `services/`, `checks/` | what was registered over the API, see [`DataDir::files`] |
 //!
-//! All calls but [`DataDir::work`] block, and those that write wait for the disk.
+//! All methods block, except for [`DataDir::work`]. Methods that write also wait for the disk.
 
 mod backend;
 mod disk;
@@ -53,20 +54,20 @@ const LEFT: &str = "left";
 /// A member's node id and last known gossip address.
 pub type Home = (NodeId, SocketAddr);
 
-/// An open data directory. Clones share the lock, which is released when the last is dropped.
+/// An open, locked data directory. The lock is released when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct DataDir {
     backend: Arc<Backend>,
 }
 
 impl DataDir {
-    /// Checks that a directory is usable, without writing to it or locking it, so that the
-    /// `validate` command also works while an agent is running.
+    /// Checks that `dir` is usable as a data directory. This neither writes nor locks, so `quorate
+    /// validate` can call it while an agent is running.
     ///
     /// # Errors
     ///
-    /// The errors of [`DataDir::open`], except for a held lock and errors that only a write
-    /// reveals.
+    /// Fails like [`DataDir::open`], but does not detect a locked directory or problems that show
+    /// up only when writing.
     pub fn check(dir: &Path) -> Result<(), DataDirError> {
         disk::check(dir)?;
         for id in [NODE_ID, RAFT_ID] {
@@ -89,8 +90,10 @@ impl DataDir {
         Ok(Self::on_disk(dir, Some(disk::lock(dir)?)))
     }
 
-    /// Opens the directory of a stopped agent for inspection, without creating or writing anything.
-    /// Takes the lock, unless the lock file is missing because no agent ever ran there.
+    /// Opens a stopped agent's directory for inspection. Nothing is created or written.
+    ///
+    /// Locks the directory if it has a lock file. That file is absent if no agent has ever run
+    /// there.
     ///
     /// # Errors
     ///
@@ -133,7 +136,7 @@ impl DataDir {
         }
     }
 
-    /// The storage that other modules use for their own files.
+    /// Returns the underlying storage, so that other modules can keep their own files in it.
     pub fn storage(&self) -> Storage {
         match &*self.backend {
             Backend::Disk { dir, .. } => Storage::Directory(dir.clone()),
@@ -142,7 +145,8 @@ impl DataDir {
         }
     }
 
-    /// Runs blocking calls on this directory without blocking the runtime.
+    /// Runs the closure `work`, which may do blocking I/O on this directory, without stalling the
+    /// async runtime.
     ///
     /// # Panics
     /// If `work` panics.
@@ -154,8 +158,10 @@ impl DataDir {
         self.storage().work(move || work(&dir)).await
     }
 
-    /// Returns the configured node id without storing it, as Consul does. If none is configured,
-    /// returns the stored id, or generates and stores a new id.
+    /// Returns this agent's node id.
+    ///
+    /// A `configured` id takes precedence and, as in Consul, is not written to disk. Otherwise the
+    /// id is read from disk. If no id is stored yet, a new id is generated and stored.
     ///
     /// # Errors
     ///
@@ -181,8 +187,8 @@ impl DataDir {
     ///
     /// # Errors
     ///
-    /// [`DataDirError::OrphanLog`] if there is a log without an id; else as
-    /// [`DataDir::node_id`].
+    /// Returns [`DataDirError::OrphanLog`] if a log exists but the id is missing. Other errors are
+    /// the same as for [`DataDir::node_id`].
     pub fn raft_id(&self) -> Result<RaftId, DataDirError> {
         if let Some(id) = self.known_raft_id()? {
             return Ok(id);
@@ -212,9 +218,10 @@ impl DataDir {
             .transpose()
     }
 
-    /// Stores and returns the generation, a number that increases with every start of the agent. It
-    /// is `now_ms` (milliseconds since the Unix epoch), or the previous generation plus one if the
-    /// clock went back.
+    /// Picks and stores a new generation, a number that increases each time the agent starts.
+    ///
+    /// Normally returns `now_ms` (milliseconds since the Unix epoch). If the clock has gone
+    /// backwards, returns the previous generation plus one.
     ///
     /// # Errors
     ///
@@ -235,9 +242,10 @@ impl DataDir {
         Ok(self.load(PEERS)?.unwrap_or_default())
     }
 
-    /// Stores the servers' addresses, so that a restarted agent finds them even if `retry_join`
-    /// fails. Skips the write if nothing changed. Also undoes `store_left`, because the agent is a
-    /// member again.
+    /// Saves the servers' addresses, so that the agent can find the cluster after a restart even if
+    /// `retry_join` fails. Skips the write if nothing changed.
+    ///
+    /// Also clears the flag set by `store_left`, because the agent is a cluster member again.
     ///
     /// # Errors
     ///
@@ -253,8 +261,8 @@ impl DataDir {
         self.store(LEFT, &false)
     }
 
-    /// The stored servers, to contact at startup. Empty if the agent has left the cluster and
-    /// `rejoin_after_leave` is false.
+    /// Returns the servers to contact at startup, as saved by `store_peers`. Returns an empty list
+    /// if the agent has left the cluster, unless `rejoin_after_leave` is set.
     ///
     /// # Errors
     ///
@@ -271,8 +279,8 @@ impl DataDir {
         Ok(self.load(LEFT)?.unwrap_or(false))
     }
 
-    /// Stores that the agent has left the cluster, so that by default it does not contact the
-    /// stored servers at its next start.
+    /// Records that the agent has left the cluster. On its next start, the agent will not contact
+    /// the servers it remembers, unless `rejoin_after_leave` is set.
     ///
     /// # Errors
     ///

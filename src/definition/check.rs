@@ -10,11 +10,11 @@ use crate::types::{Check, Health, Loose, LooseError, duration};
 /// Minimum interval between two runs of a check. Shorter values are raised to this, as in Consul.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Minimum time before a critical service is deregistered. Shorter values are raised to this, as in
-/// Consul.
+/// Lower bound on how long a check must stay critical before its service is deregistered. Shorter
+/// configured times are raised to this value, as in Consul.
 const DEREGISTER_MIN: Duration = Duration::from_mins(1);
 
-/// A check, with all settings of its definition.
+/// The complete definition of a health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckDefinition {
     /// The id, unique on its node.
@@ -29,7 +29,7 @@ pub struct CheckDefinition {
     pub status: Option<Health>,
     /// How the check's state is determined.
     pub probe: Probe,
-    /// Time between two runs; zero for a check that isn't run, such as a TTL check.
+    /// The time between runs. Zero if the agent does not run the check itself, as with a TTL check.
     pub interval: Duration,
     /// Timeout of one run; zero selects the default for the check's type.
     pub timeout: Duration,
@@ -38,7 +38,7 @@ pub struct CheckDefinition {
     /// The service is deregistered once this check has been critical for this long. Zero disables
     /// deregistration.
     pub deregister_after: Duration,
-    /// Maximum number of bytes of output that are kept; 0 for the agent's limit.
+    /// Maximum number of output bytes to keep. If 0, the agent-wide limit applies.
     pub output_max: usize,
 }
 
@@ -335,7 +335,7 @@ impl CheckDefinition {
         Ok(check)
     }
 
-    /// Builds the check's initial catalogue entry, which applies until its first run.
+    /// Builds the catalogue entry that represents this check until its first result arrives.
     pub fn check(&self) -> Check {
         let written = |time: Duration| {
             if time.is_zero() {

@@ -1,7 +1,9 @@
-//! Definitions as stored in the data directory. The format is the JSON that Consul writes there, so
-//! that an agent that replaces Consul keeps the services and checks that were registered with it.
+//! Encodes and decodes the service and check files in the data directory.
 //!
-//! Pure functions; `services` reads and writes the files.
+//! The files use Consul's JSON format. Registered services and checks therefore survive when
+//! Quorate replaces a Consul agent.
+//!
+//! This module does no I/O. The `services` module reads and writes the files.
 
 use std::time::Duration;
 
@@ -16,8 +18,8 @@ use crate::types::{Check, Health, Loose, Service};
 pub struct StoredCheck {
     /// The check, with the state that it had when it was registered.
     pub check: Check,
-    /// How the check is run; `None` for a check that is never run, such as the maintenance mode
-    /// marker.
+    /// How to run the check. `None` if there is nothing to run, as for the check that signals
+    /// maintenance mode.
     pub definition: Option<CheckDefinition>,
 }
 
@@ -130,7 +132,8 @@ pub fn read_check(content: Value) -> Result<StoredCheck, DefinitionError> {
     Ok(StoredCheck { check, definition })
 }
 
-/// The definition in the format of Consul's API. Durations are integers in nanoseconds.
+/// Converts a check definition to the JSON format of Consul's API. Durations become integer
+/// nanoseconds.
 fn describe(definition: &CheckDefinition) -> Value {
     let nanos = |time: Duration| json!(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
     let limits = definition.limits;

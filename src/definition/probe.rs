@@ -47,8 +47,8 @@ pub enum Probe {
         /// The program and its arguments.
         args: Vec<String>,
     },
-    /// The exit code of a program in a container. The definition is accepted, but this agent
-    /// doesn't run it.
+    /// A check that runs a program in a Docker container. Quorate accepts such a check, but never
+    /// runs it.
     Docker {
         /// The container's id.
         container: String,
@@ -57,8 +57,8 @@ pub enum Probe {
         /// The program and its arguments.
         args: Vec<String>,
     },
-    /// The state of a unit of the operating system's service manager. The definition is accepted,
-    /// but this agent doesn't run it.
+    /// A check on a service that the operating system manages. Quorate accepts such a check, but
+    /// never runs it.
     OsService {
         /// Name of the unit.
         name: String,
@@ -72,7 +72,7 @@ pub struct HttpProbe {
     pub url: String,
     /// The method; empty for GET.
     pub method: String,
-    /// Headers, with one value each; they may contain secrets.
+    /// The request headers, as name-value pairs. They may contain secrets.
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: String,
@@ -85,7 +85,8 @@ pub struct HttpProbe {
 /// How a check verifies the certificate of the server that it connects to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProbeTls {
-    /// The name that the certificate must be valid for; empty for the host in the address.
+    /// The name to verify the certificate against. If empty, the host that the check connects to is
+    /// used.
     pub server_name: String,
     /// Accept any certificate.
     pub skips_verify: bool,

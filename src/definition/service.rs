@@ -87,7 +87,8 @@ pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), De
     Ok((service, wants_sidecar))
 }
 
-/// An object as JSON text; empty if it is missing or has no fields.
+/// Serializes an object to a JSON string. Returns an empty string if the object is absent or has no
+/// fields.
 fn as_text(value: Option<Value>) -> String {
     match value {
         Some(Value::Object(fields)) if fields.is_empty() => String::new(),
@@ -96,7 +97,8 @@ fn as_text(value: Option<Value>) -> String {
     }
 }
 
-/// Returns the service mesh settings to store, as JSON, and whether they request a sidecar proxy.
+/// Parses `Connect`, the service mesh section of a service definition. Returns the JSON to store,
+/// and a flag that is true if the section requests a sidecar proxy.
 fn connect(from: &mut Loose) -> Result<(String, bool), LooseError> {
     let Some(mut connect) = from.object("Connect")? else {
         return Ok((String::new(), false));
@@ -124,8 +126,8 @@ fn tagged_addresses(from: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>
     Ok(addresses)
 }
 
-/// If the service's address is an IP address, uses it as the default for the tagged addresses of
-/// its family, such as `lan_ipv4` and `wan_ipv4`. Consul does the same.
+/// Fills in missing tagged addresses, as Consul does. An IPv4 service address becomes the default
+/// for `lan_ipv4` and `wan_ipv4`, and likewise for IPv6. A host name adds nothing.
 fn add_tagged_addresses(service: &mut Service) {
     let names = match service.address.parse() {
         Ok(IpAddr::V4(_)) => ["lan_ipv4", "wan_ipv4"],

@@ -13,7 +13,8 @@ use crate::types::Loose;
 /// The default timeout of an HTTP handler.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What to watch, as written by the user. Which fields are used depends on `kind`.
+/// The data that a watch monitors, as the user specified it. `kind` determines which of the other
+/// fields apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Watched {
     /// The watch type: `key`, `keyprefix`, `services`, `nodes`, `service`, `checks` or `event`.
@@ -40,7 +41,8 @@ pub struct Watched {
     pub datacenter: String,
 }
 
-/// The API request that a watch sends repeatedly. The caller adds `?index` to make it block.
+/// The API request that a watch polls. The caller adds `?index`, which makes the request wait until
+/// the data changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     /// The endpoint.
@@ -110,8 +112,9 @@ impl Watched {
         params
     }
 
-    /// Converts a response to the form that handlers expect. A `key` watch gets an object instead
-    /// of a list, and a `keyprefix` watch without matches gets an empty list instead of null.
+    /// Converts an API response to the JSON that the watch's handler expects. For a `key` watch,
+    /// unwraps the single entry from its list. For a `keyprefix` watch, replaces null with an empty
+    /// list.
     fn shape(&self, answer: Value) -> Value {
         match (self.kind.as_str(), answer) {
             ("key", Value::Array(mut keys)) => keys.pop().unwrap_or(Value::Null),
@@ -134,8 +137,8 @@ impl Seen {
         self.index
     }
 
-    /// Remembers a response and its index, to detect the next change. Returns the input for the
-    /// watch's handler, or `None` if the content is unchanged.
+    /// Compares an API response with the previous response, and remembers it for the next call.
+    /// Returns the JSON to pass to the watch's handler, or `None` if nothing changed.
     pub fn news(&mut self, watched: &Watched, index: u64, answer: Value) -> Option<Value> {
         if self.answer.is_some() && index == self.index {
             return None;
@@ -159,8 +162,8 @@ impl Seen {
     }
 }
 
-/// Drops the user events that the watch has already delivered. `known` is the index of the last one
-/// delivered. If that event is no longer in the list, all events count as new.
+/// Returns the user events that the watch has not delivered yet. `known` identifies the last
+/// delivered event (see `index_of`). If that event is no longer in `events`, returns them all.
 fn since(known: u64, events: Value) -> Value {
     let Value::Array(events) = events else {
         return events;
@@ -173,7 +176,8 @@ fn since(known: u64, events: Value) -> Value {
     events.into_iter().skip(past).collect()
 }
 
-/// The blocking-query index that identifies a user event: the XOR of the two halves of its UUID.
+/// Derives a user event's index by XORing the two halves of its UUID. Blocking queries use this
+/// index to identify the event.
 fn index_of(id: &str) -> Option<u64> {
     let bits = u128::from_str_radix(&id.replace('-', ""), 16).ok()?;
     u64::try_from((bits >> 64) ^ (bits & u128::from(u64::MAX))).ok()
@@ -182,9 +186,9 @@ fn index_of(id: &str) -> Option<u64> {
 /// What is called when the response changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Handler {
-    /// A program and its arguments; it gets the response as JSON on standard input.
+    /// Runs a program with arguments, and writes the watched data to its standard input as JSON.
     Program(Vec<String>),
-    /// A URL that gets the response as JSON.
+    /// Sends the watched data to a URL as JSON.
     Http {
         /// The request.
         request: HttpProbe,

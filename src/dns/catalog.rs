@@ -1,4 +1,4 @@
-//! What the DNS server needs from the agent.
+//! The interface through which the DNS server reads the agent's catalogue and clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use crate::state::{Answer, Query};
 pub struct Found {
     /// The query result.
     pub answer: Arc<Answer>,
-    /// Time since the server that answered last heard from the leader.
+    /// How stale the result may be: the time since the responding server's last contact with the
+    /// leader.
     pub age: Duration,
 }
 

@@ -1,9 +1,10 @@
 //! The UDP socket of the DNS server. Each response is sent from the address that received the
 //! query.
 //!
-//! A socket bound to a wildcard address would send from the address of the outgoing route, and
-//! resolvers drop responses from an address that they didn't query. So we get each query's
-//! destination address from the kernel (`IP_PKTINFO`) and use it as the source of the response.
+//! This takes extra work on a socket bound to a wildcard address. The kernel would choose the
+//! source address by route, and resolvers drop responses from an address that they didn't query. So
+//! we ask the kernel for each query's destination address (`IP_PKTINFO`), and reply from that
+//! address.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};

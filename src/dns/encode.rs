@@ -15,8 +15,8 @@ use crate::config::DnsConfig;
 const UDP_BYTES: u16 = 512;
 /// Maximum UDP payload: 65,535 bytes minus the largest IP header and the UDP header.
 const UDP_BYTES_MAX: u16 = 65_535 - 68;
-/// Maximum number of answer records over UDP for a client without EDNS, even if `udp_answer_limit`
-/// is higher. Matches Consul.
+/// Upper bound for the `udp_answer_limit` setting, as in Consul. It limits the answer records in a
+/// UDP response to a client without EDNS.
 const UDP_ANSWERS_MAX: usize = 8;
 /// The size of the smallest record, in bytes. That is an A record: compressed name, type, class,
 /// TTL, data length and IPv4 address.
@@ -76,7 +76,8 @@ pub(super) fn write(
     Ok(written)
 }
 
-/// Finds the largest number of answer records that fits by binary search, and drops the rest.
+/// Encodes a response that is too large to send in full. Uses binary search to find how many answer
+/// records fit, and drops the rest.
 fn write_part(
     message: &mut Message,
     bytes: u16,
@@ -111,7 +112,7 @@ fn write_part(
     }
 }
 
-/// The encoded message, or `None` if it is longer than allowed.
+/// Encodes a message. Returns `None` if it does not fit in `max_bytes`.
 fn encode(
     message: &Message,
     max_bytes: u16,
@@ -136,7 +137,8 @@ fn drop_unneeded(message: &mut Message) {
         match &record.data {
             RData::SRV(data) => needed.insert(data.target.clone()),
             RData::NS(data) => needed.insert(data.0.clone()),
-            // The target is an alias, so keep the address of its canonical name too.
+            // A kept record points to this CNAME, so also keep the records that the CNAME points
+            // to.
             RData::CNAME(data) if needed.contains(&record.name) => needed.insert(data.0.clone()),
             _ => false,
         };

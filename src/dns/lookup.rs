@@ -1,5 +1,6 @@
-//! Finds the records for names in the agent's domain. If a service's address is a host name outside
-//! the domain, it is resolved through the recursors.
+//! Looks up DNS records for names in the agent's domain, such as `web.service.consul`. A service
+//! may have an external host name as its address. Such names are resolved through the upstream DNS
+//! servers (recursors).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,7 +107,8 @@ impl Responder {
         self.find(Query::Instances { service }).await
     }
 
-    /// The healthy instances that match `tag`, in random order.
+    /// Selects the service instances for a DNS response: those that are healthy and match `tag`.
+    /// Returns them in random order.
     fn served<'a>(&self, answer: &'a Answer, tag: Option<&str>) -> Vec<&'a Instance> {
         let Answer::Instances(instances) = answer else {
             return Vec::new();
@@ -154,8 +156,10 @@ impl Responder {
         }
     }
 
-    /// Resolves a host name to its address records and any CNAME records on the way. Uses the
-    /// catalogue for names in the agent's domain, and the upstream name servers for all others.
+    /// Resolves a host name. Returns its address records, plus any CNAME records that lead to them.
+    ///
+    /// Names in the agent's domain are looked up in the catalogue. Other names go to the upstream
+    /// DNS servers.
     fn addresses_of(&self, host: Name, kind: RecordType, steps: u8) -> BoxFuture<'_, Vec<Record>> {
         async move {
             let Some((zone, labels)) = self.zone(&host) else {

@@ -1,10 +1,11 @@
 //! The DNS server: answers queries about nodes and services over UDP and TCP.
 //!
-//! Three modules are pure functions: `target` parses the name, `records` makes the records,
-//! `encode` truncates the response to the size that the client accepts. `responder` and `lookup`
-//! combine them with the catalogue; `udp`, `tcp` and `recursors` own the sockets. Names, records
-//! and response codes are the same as Consul's, so that resolvers, load balancers and scripts work
-//! unchanged.
+//! `target` parses the queried name, `records` builds the records, and `encode` fits the response
+//! to the client's size limit. These three modules do no I/O. `responder` and `lookup` connect them
+//! to the catalogue. `udp`, `tcp` and `recursors` own the sockets.
+//!
+//! Names, records and response codes match Consul's, so that resolvers, load balancers and scripts
+//! work unchanged.
 
 mod catalog;
 mod datagrams;

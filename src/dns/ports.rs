@@ -1,4 +1,4 @@
-//! The ports of the DNS server: bound when the agent starts, served once it runs.
+//! Binds the DNS server's sockets during agent startup, and serves queries on them afterwards.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,8 +17,8 @@ use crate::config::DnsConfig;
 use crate::host::why_not_bound;
 use crate::types::Datacenter;
 
-/// Maximum number of retries when binding port 0. The port that the kernel picks for TCP may be in
-/// use for UDP.
+/// Maximum number of retries when the configured port is 0. TCP and UDP need the same port number,
+/// but the port that the kernel picks for TCP may already be taken for UDP.
 const TRIES: usize = 16;
 
 /// Why the DNS server cannot start.
@@ -48,7 +48,7 @@ pub enum DnsError {
     },
 }
 
-/// The bound ports, with the settings of the DNS server.
+/// A DNS server that has bound its sockets but is not serving yet.
 #[derive(Debug)]
 pub struct Ports {
     sockets: Vec<(Datagrams, TcpListener)>,
@@ -59,7 +59,8 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Binds UDP and TCP on every address; no ports if DNS is turned off.
+    /// Binds a UDP socket and a TCP listener on each configured address. Binds nothing if DNS is
+    /// disabled.
     ///
     /// # Errors
     /// See [`DnsError`].
@@ -100,9 +101,11 @@ impl Ports {
         &self.addrs
     }
 
-    /// Serves queries until `stop` completes. Queries still pending then are dropped, and their
-    /// clients retry with another agent. Settings from `reloads` apply to later queries, except
-    /// that listen addresses and domains cannot change.
+    /// Serves DNS queries until `stop` completes. At that point unanswered queries are dropped,
+    /// leaving their clients to retry with another agent.
+    ///
+    /// Each item from `reloads` replaces the settings for subsequent queries. Changes to the listen
+    /// addresses and domains are ignored.
     ///
     /// # Panics
     /// If handling a query panics.
@@ -141,7 +144,8 @@ impl Ports {
     }
 }
 
-/// Binds the same port number for UDP and TCP, even if the kernel picks it.
+/// Binds a UDP socket and a TCP listener to the same port. If `addr` has port 0, the kernel picks
+/// the port.
 async fn bind(addr: SocketAddr) -> io::Result<(Datagrams, TcpListener, SocketAddr)> {
     let mut tries = 0;
     loop {

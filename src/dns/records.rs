@@ -42,7 +42,8 @@ pub(super) struct Records {
     pub(super) answers: Vec<Record>,
     pub(super) authorities: Vec<Record>,
     pub(super) additionals: Vec<Record>,
-    /// Host names in these records that the caller still has to resolve and add to the response.
+    /// Host names that these records point to. The caller must resolve them and add their addresses
+    /// to the response.
     pub(super) hosts: Vec<Name>,
 }
 
@@ -109,9 +110,10 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
     }
 }
 
-/// Builds one record per distinct IP address. An instance whose address is a host name needs a
-/// CNAME, and DNS forbids other records beside a CNAME. So such an instance is returned only if
-/// there are no address records.
+/// Builds one A or AAAA record for each distinct IP address among the service instances.
+///
+/// Instances that have a host name instead are only a fallback, used if there are no address
+/// records. A host name needs a CNAME, and DNS does not allow a CNAME alongside other records.
 fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let mut seen = HashSet::new();
@@ -136,7 +138,8 @@ fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     records
 }
 
-/// One SRV record for each address and port, with the address record of its target.
+/// Builds one SRV record for each distinct node, address and port. Also adds address records for
+/// the SRV targets.
 fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let (mut seen, mut named) = (HashSet::new(), HashSet::new());
@@ -194,7 +197,7 @@ fn weight(instance: &Instance) -> u16 {
     u16::try_from(weight).unwrap_or(u16::MAX)
 }
 
-/// The address and the metadata of a node.
+/// Builds the records for a node lookup: the node's address, and its metadata as TXT records.
 pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
     let mut records = Records::default();
     match Endpoint::read(&node.address) {
@@ -226,8 +229,8 @@ fn metadata(node: &NodeInfo, owner: &Name, ttl: u32) -> impl Iterator<Item = Rec
     })
 }
 
-/// A metadata entry as `name=value` (RFC 1464). As in Consul, an entry whose name begins with
-/// `rfc1035-` is given as its value alone.
+/// Formats a metadata entry for a TXT record as `name=value` (RFC 1464). If the name starts with
+/// `rfc1035-`, returns only the value, as Consul does.
 fn text(name: &str, value: &str) -> String {
     let is_bare = name
         .get(..8)
@@ -244,7 +247,8 @@ fn text(name: &str, value: &str) -> String {
     format!("{}{inner}{}={value}", space(before), space(after))
 }
 
-/// The address record for a name that encodes an IP address.
+/// Builds the A or AAAA record for a name that encodes an IP address, such as
+/// `7f000001.addr.consul`.
 pub(super) fn of_address(address: IpAddr, question: &Question<'_>) -> Records {
     let mut records = Records::default();
     if is_wanted(question.kind, address) {

@@ -16,9 +16,11 @@ use super::{Transport, tcp};
 use crate::config::{DnsConfig, RecursorStrategy};
 use crate::host::descriptor_share;
 
-/// Maximum number of queries forwarded concurrently; further queries wait. The value is an estimate
-/// that should be reached only if a recursor hangs. Each query uses a socket, so the effective
-/// limit is at most a twelfth of the process's file descriptor limit.
+/// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. The value is
+/// an estimate, and should be reached only if an upstream server hangs.
+///
+/// Each query needs a socket, so the limit is also capped at 1/12 of the process's file descriptor
+/// limit.
 const IN_FLIGHT_MAX: usize = 256;
 /// Length of a DNS header, in bytes.
 const HEADER_BYTES: usize = 12;
@@ -71,8 +73,8 @@ impl Recursors {
         None
     }
 
-    /// Resolves a host name to its address records and any CNAME records on the way. Empty if there
-    /// are none.
+    /// Resolves a host name through the upstream DNS servers. Returns its address records and any
+    /// CNAME records that lead to them, or an empty list if nothing is found.
     pub(super) async fn addresses(&self, host: &Name, kind: RecordType) -> Vec<Record> {
         if self.is_empty() {
             return Vec::new();

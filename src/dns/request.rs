@@ -6,7 +6,7 @@ use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 /// What is wrong with a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// The message isn't a query. It is dropped, because otherwise two servers could respond to
+    /// The message isn't a query, and gets no reply. Replying could make two DNS servers answer
     /// each other forever.
     NotAQuery,
     /// The query is rejected, and the client gets this error code.

@@ -24,7 +24,8 @@ use crate::types::Datacenter;
 pub(super) struct Responder {
     pub(super) settings: DnsConfig,
     pub(super) datacenter: String,
-    /// The zones of `domain` and, if set, `alt_domain`.
+    /// The DNS zones that this agent serves: one for the `domain` setting, and one for `alt_domain`
+    /// if that is set.
     zones: Vec<Zone>,
     pub(super) catalog: Arc<dyn Catalog>,
     pub(super) recursors: Recursors,
@@ -66,7 +67,8 @@ impl Responder {
                     kind: query.query_type,
                     ttl: 0,
                     adds_metadata: self.settings.enable_additional_node_meta_txt,
-                    // Ask for one more record than fits, to detect that records were left out.
+                    // Build one record more than the limit, so that the encoder can tell when the
+                    // response is incomplete.
                     max_answers: limits.answers.saturating_add(1),
                 };
                 let started = std::time::Instant::now();
@@ -89,8 +91,8 @@ impl Responder {
         }
     }
 
-    /// Returns the zone that contains a name, and the labels that precede the zone's domain. If
-    /// both zones match, the more specific one wins.
+    /// Splits a name into its zone and the labels before the zone's domain. If the name is under
+    /// both `domain` and `alt_domain`, the more specific zone wins.
     pub(super) fn zone(&self, name: &Name) -> Option<(&Zone, Vec<String>)> {
         let zones = self.zones.iter();
         let around = zones.filter_map(|zone| Some((zone, zone.labels(name)?)));
@@ -152,7 +154,8 @@ impl Responder {
         Some(Ok(records))
     }
 
-    /// The name of each address in the catalogue.
+    /// Reads all nodes and service instances from the catalogue, and maps their IP addresses to DNS
+    /// names.
     async fn all_names(&self) -> Result<HashMap<IpAddr, Name>, ResponseCode> {
         let nodes = self.find(Query::CatalogNodes).await?;
         let instances = self.find(Query::Instances { service: None }).await?;

@@ -26,9 +26,11 @@ struct Reading {
 }
 
 impl Names {
-    /// Looks up the name of an address. `read` fetches all names from the catalogue. It is skipped
-    /// if another lookup fetched them while this one was waiting, provided that fetch began after
-    /// this call and so is not stale.
+    /// Returns the DNS name for an IP address.
+    ///
+    /// `read` fetches all names from the catalogue, and concurrent lookups share that work. If
+    /// another lookup starts a fetch after this call begins, that result is fresh enough to reuse.
+    /// `read` is then never awaited.
     ///
     /// # Errors
     /// Returns the errors of `read`.
@@ -50,7 +52,8 @@ impl Names {
     }
 }
 
-/// The address that a name below `arpa.` stands for; `None` if it isn't a single address.
+/// Parses a reverse lookup name, such as `1.0.0.127.in-addr.arpa.`. Returns `None` unless the name
+/// denotes exactly one IP address.
 pub(super) fn address(name: &Name) -> Option<IpAddr> {
     let net = name.parse_arpa_name().ok()?;
     Some(net.addr()).filter(|_| net.prefix_len() == net.max_prefix_len())

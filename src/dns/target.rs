@@ -2,9 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`. The list
-/// includes Consul's kinds that Quorate lacks, such as `query`, so that such names get NXDOMAIN
-/// instead of being misread.
+/// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`.
+///
+/// Only Consul supports some of them, such as `query`. They are listed so that names containing
+/// them get NXDOMAIN instead of being misparsed.
 const KINDS: &[&str] = &[
     "service", "node", "addr", "query", "connect", "virtual", "ingress",
 ];
@@ -27,8 +28,9 @@ pub(super) enum Target {
     Nothing,
 }
 
-/// Parses the lowercase labels that precede the domain. `datacenter` is the agent's datacenter;
-/// names in any other are treated as nonexistent.
+/// Determines what a DNS name refers to. `labels` is the part before the domain, in lower case:
+/// `["web", "service"]` for `web.service.consul`. Names outside the agent's own `datacenter` are
+/// treated as nonexistent.
 pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target {
     let is_kind = |label: &str| KINDS.contains(&label);
     // RFC 2782 style SRV queries may omit the `service` label, as in `_web._tcp.consul`.
@@ -54,8 +56,8 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target 
     }
 }
 
-/// Whether the labels after `service` or `node` select the local datacenter: `dc1`, `dc1.dc`, or no
-/// label at all.
+/// Returns whether a DNS name refers to the local datacenter. `place` holds the labels between
+/// `service` or `node` and the domain. In datacenter `dc1`, it must be `dc1`, `dc1.dc` or empty.
 fn is_in(place: &[String], datacenter: &str) -> bool {
     match place {
         [] => true,

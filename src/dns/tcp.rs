@@ -16,11 +16,12 @@ use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport, propagate_panic};
 use crate::host::{Refused, descriptor_share};
 
-/// Maximum number of open connections; further ones are closed. The value is an estimate: resolvers
-/// mostly use UDP. The effective limit is at most a twelfth of the process's file descriptor limit.
+/// Maximum number of open TCP connections. Excess connections are closed. This is estimated to be
+/// enough, since resolvers mostly use UDP. The limit is also capped at 1/12 of the process's file
+/// descriptor limit.
 const CONNECTIONS_MAX: usize = 500;
-/// Timeout for an idle connection and for writing a response. The value is an estimate: resolvers
-/// send their query immediately and reconnect when needed.
+/// How long a connection may be idle, and how long writing a response may take. This is estimated
+/// to be enough, since resolvers send their query immediately and reconnect when needed.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -80,8 +81,8 @@ async fn serve_connection(mut stream: TcpStream, responder: &ArcSwap<Responder>)
     Ok(())
 }
 
-/// Reads one message. Memory is allocated as bytes arrive, not by the length that the client
-/// claims.
+/// Reads one length-prefixed DNS message. The buffer grows only as bytes arrive, so a false length
+/// prefix cannot force a large allocation.
 ///
 /// # Errors
 /// An error of the socket, the end of the stream, or a message longer than `max_bytes` bytes.

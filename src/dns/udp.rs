@@ -18,17 +18,19 @@ use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport, propagate_panic, request};
 use crate::host::Refused;
 
-/// Maximum number of queries waiting for a server or a recursor. Further queries get SERVFAIL, so
-/// that the client retries elsewhere. The value is an estimate, far above one second's worth of
-/// queries, and should be reached only if no server responds.
+/// Maximum number of queries that may wait on a cluster server or an upstream DNS server. Further
+/// queries get SERVFAIL, so that the client retries elsewhere.
+///
+/// The value is estimated to be far more than one second of traffic. It should be reached only if
+/// no server responds.
 const WAITING_MAX: usize = 1_024;
 /// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
 const RECEIVE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Answers queries on a socket. Never returns.
 ///
-/// A query that the agent can answer by itself is answered before the next one is read; only a
-/// query that waits for a server or a recursor gets its own task.
+/// Queries that need no waiting are answered inline. A task is spawned only if a query has to wait
+/// on a cluster server or an upstream DNS server.
 pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>) {
     let socket = Arc::new(socket);
     let slots = Arc::new(Semaphore::new(WAITING_MAX));

@@ -8,8 +8,8 @@ use hickory_proto::rr::{Name, RData, Record};
 use crate::config::Soa;
 use crate::types::Datacenter;
 
-/// A domain and its fixed subdomains. They are parsed once up front, because a response may build
-/// many names from them.
+/// A DNS domain that the agent serves, such as `consul`. Subdomains such as `node.dc1.consul` are
+/// parsed in advance, because one response may need many names under them.
 #[derive(Debug, Clone)]
 pub(super) struct Zone {
     name: Name,
@@ -75,8 +75,8 @@ impl Zone {
         below(&digits, &self.addresses)
     }
 
-    /// The SOA record. Its serial number is the time in seconds, since the catalogue has no version
-    /// number that is the same on all servers.
+    /// Builds the zone's SOA record. The current time in seconds serves as the serial number,
+    /// because the servers share no common version number for the catalogue.
     pub(super) fn soa(&self, soa: &Soa, now_ms: u64) -> Record {
         let signed = |seconds: u32| i32::try_from(seconds).unwrap_or(i32::MAX);
         let data = SOA::new(

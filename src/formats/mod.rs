@@ -1,10 +1,12 @@
 //! Golden-file tests that pin the bytes of wire and disk formats.
 //!
-//! postcard writes no names, so a moved field or variant silently changes the meaning of stored
-//! data and of messages between versions. The files in `tests/formats` hold the bytes of one sample
-//! for every variant. `UPDATE=1 cargo test --lib pinned` adds the samples of new variants, but never
-//! changes a line. Values are derived from field names, so after a mere renaming delete the
-//! affected lines by hand.
+//! postcard identifies fields and variants by position. Reordering them would silently break stored
+//! data, and messages between different versions. To catch that, the files in `tests/formats` hold
+//! an encoded sample of every variant.
+//!
+//! Run `UPDATE=1 cargo test --lib pinned` to add samples for new variants. That command never
+//! changes an existing line. Sample values are derived from field names, so a harmless rename also
+//! fails the test. In that case, delete the affected lines by hand.
 
 mod sampler;
 
@@ -35,7 +37,7 @@ pub(crate) fn pin_as<T: DeserializeOwned>(name: &str, encode: impl Fn(T) -> Vec<
     pin_lines(name, &now);
 }
 
-/// Checks a text with one sample per line against the golden file.
+/// Compares `now`, which holds one encoded sample per line, with the golden file `name`.
 pub(crate) fn pin_lines(name: &str, now: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}.txt"));
     let pinned = fs::read_to_string(&path).unwrap_or_default();

@@ -1,7 +1,9 @@
-//! Makes samples of any type by acting as its deserializer, so that no variant is forgotten.
+//! Generates sample values of any `Deserialize` type for golden-file tests. The generator poses as
+//! a deserializer, so serde tells it about every enum variant.
 //!
-//! Options are `Some`, and lists and maps have one element. The first sample has the first variant
-//! of each enum and `false` for each boolean; every other choice gets a sample of its own.
+//! Options are always `Some`, and lists and maps have one element. The first sample uses the first
+//! variant of each enum, and `false` for each boolean. Each remaining variant, and each `true`,
+//! adds one more sample.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

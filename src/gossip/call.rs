@@ -14,8 +14,8 @@ pub(crate) enum Call {
     ExchangeWith(SocketAddr, NodeId),
     /// A push/pull with a suspected member, to find out whether it is alive.
     CheckSuspect(Identity),
-    /// A push/pull with a member at the address that it had before this agent restarted. Checks
-    /// whether the member still runs there before its new address is accepted.
+    /// Checks whether a member still runs at its old address, before a new address is accepted for
+    /// that member. The old address is the one that this agent saved before restarting.
     CheckOldAddress(SocketAddr, NodeId),
 }
 
@@ -32,8 +32,8 @@ pub(crate) enum Partner {
 /// latest agent, so that a flood of datagrams does not become a flood of connections.
 #[derive(Debug, Default)]
 pub(crate) struct FollowUps {
-    /// An agent that sent a datagram but is not in the member list, because its announcement was
-    /// missed.
+    /// The sender of a datagram, if that sender is not in the member list. This agent must have
+    /// missed the gossip that introduced it.
     pub(crate) unknown: Option<SocketAddr>,
     /// An agent from another cluster, or with this agent's node id. The push/pull lets both sides
     /// report the conflict.

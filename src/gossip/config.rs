@@ -17,8 +17,8 @@ pub(super) const TICK: Duration = Duration::from_secs(1);
 pub struct GossipConfig {
     /// The host, real or simulated, that provides the sockets.
     pub host: Arc<dyn Host>,
-    /// Where to listen, over UDP and TCP; port 8301 by default in the agent. Port 0 takes any
-    /// port that is free for both.
+    /// The address to listen on for UDP and TCP. The agent's default port is 8301. Port 0 selects a
+    /// port that is free for both protocols.
     pub bind: SocketAddr,
     /// What this agent tells other members about itself. `gossip_addr` is the advertised address; a
     /// port of 0 in it is replaced by the bound port.
@@ -28,8 +28,9 @@ pub struct GossipConfig {
     /// The addresses that members had before this agent restarted. If a member appears at a new
     /// address, the agent first checks whether it still runs at the old one.
     pub homes: Vec<(NodeId, SocketAddr)>,
-    /// If set, an agent without a cluster id defers incoming joins from cluster members until
-    /// [`Gossip::open`](super::Gossip::open), so that its own join sources take priority.
+    /// Whether the agent's own `retry_join` entries get the first chance to find a cluster. If
+    /// true, an agent without a cluster holds back incoming joins from cluster members until
+    /// [`Gossip::open`](super::Gossip::open) is called.
     pub is_reserved: bool,
     /// Intervals and timeouts.
     pub tuning: Tuning,
@@ -54,13 +55,14 @@ pub struct Tuning {
     /// The interval between probes of a random member. Default 1 s (memberlist's `ProbeInterval`).
     /// A shorter interval detects failures sooner; each probe costs two datagrams.
     pub probe_period: Duration,
-    /// How long a direct probe may take before other members are asked to probe too; shorter than
-    /// `probe_period`. Default 500 ms (memberlist's `ProbeTimeout`).
+    /// How long to wait for a probe's ack before asking other members to probe the same target.
+    /// Must be shorter than `probe_period`. Default 500 ms (memberlist's `ProbeTimeout`).
     pub probe_timeout: Duration,
-    /// How long a member whose host is unreachable stays suspected before it is declared failed.
-    /// The timeout is longer in large clusters (128 members or more), and while this agent is
-    /// overloaded. Default 2 s. Half of memberlist's timeout is enough, because the suspect is also
-    /// pinged and checked over TCP.
+    /// How long to wait before declaring a suspected member failed, if its host is unreachable. The
+    /// wait is extended in clusters of 128 or more members, and while this agent is overloaded.
+    ///
+    /// The default is 2 s, half of memberlist's timeout. That is enough because the suspect also
+    /// gets extra pings and a TCP check.
     pub suspicion: Duration,
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,

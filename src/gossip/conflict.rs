@@ -1,8 +1,8 @@
-//! Why a member is refused.
+//! Conflicts that keep an agent from joining, such as a duplicate node name.
 //!
-//! The rules in `table` detect a conflict, the push/pull response carries it to the refused agent,
-//! and that agent reports it as the reason why it cannot join. Error messages match Consul's where
-//! an equivalent exists.
+//! The `table` module detects conflicts during a member list exchange. The response tells the
+//! refused agent about the conflict, so that it can report why it cannot join. Error messages match
+//! Consul's where an equivalent exists.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -17,7 +17,8 @@ use crate::types::{Announcement, ClusterId, Datacenter, NodeId, NodeName, Reason
 pub enum ConflictKind {
     /// The two members belong to different clusters.
     Cluster,
-    /// An agent has no cluster id yet, but already knows a member of a different cluster.
+    /// An agent that belongs to no cluster yet knows members of one cluster, but has contacted
+    /// another cluster.
     AmbiguousCluster,
     /// Two live agents have the same node id.
     NodeId,
@@ -130,7 +131,8 @@ pub struct Conflict {
     pub theirs: Party,
     /// Whether `ours` is the agent that detected the conflict, rather than a member in its list.
     pub own: bool,
-    /// Who refused this agent; `None` if this agent refused the other one. Not sent on the wire.
+    /// If this agent was refused, says who refused it. `None` if this agent did the refusing. Not
+    /// sent on the wire.
     #[serde(skip)]
     pub refused_by: Option<RefusedBy>,
 }

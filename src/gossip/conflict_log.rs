@@ -1,4 +1,5 @@
-//! The recent conflicts with their counts, from which the agent explains why it cannot join.
+//! Keeps a log of recent conflicts, such as duplicate node names. The agent uses the log to explain
+//! why it cannot join.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ const REMEMBERED_MAX: usize = 16;
 /// current.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A conflict, with when and how often it occurred.
+/// An entry in the conflict log. Records when a conflict occurred, and how many times.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenConflict {
     /// The conflict.
@@ -35,8 +36,8 @@ pub(crate) struct ConflictLog {
 }
 
 impl ConflictLog {
-    /// Adds a conflict to this log and returns it. If the other party is known only by address, its
-    /// details are filled in from an earlier occurrence where possible.
+    /// Records a conflict and returns it, possibly with more detail. If `conflict` has only the
+    /// other agent's address, the missing details are taken from an earlier occurrence.
     pub(crate) fn note(&mut self, conflict: Conflict, now: Instant) -> Conflict {
         let known = self.seen.iter().position(|s| s.conflict.is_same(&conflict));
         let mut seen = match known {
@@ -52,8 +53,8 @@ impl ConflictLog {
         if conflict.is_named() || !seen.conflict.is_named() {
             let refused_by = seen.conflict.refused_by;
             seen.conflict = conflict;
-            // Keep `RefusedBy::Other`, which proves that the conflicting agent is alive, even if a
-            // third member refuses this agent later.
+            // Never overwrite `RefusedBy::Other`. A refusal from the conflicting agent itself
+            // proves that this rival is alive. A later refusal from a third member does not.
             if refused_by == Some(RefusedBy::Other) {
                 seen.conflict.refused_by = refused_by;
             }

@@ -12,8 +12,8 @@ pub struct Counters {
     pub failed: usize,
     /// Members that left.
     pub left: usize,
-    /// The local health score (from the Lifeguard extension of SWIM), based on how late timers
-    /// fire: 0 is healthy, 8 is the worst.
+    /// How overloaded this agent is, from 0 (healthy) to 8. The score rises when timers fire late.
+    /// SWIM's Lifeguard extension calls this "local health".
     pub health_score: u8,
     /// Whether this agent has found two clusters while it has no cluster id. If so, it joins
     /// neither and sends no datagrams.

@@ -8,7 +8,7 @@ use crate::bootstrap::MEMBERS_MAX;
 use crate::config::merged::plain_text;
 use crate::config::{BootstrapSafety, ConfigError, Mode};
 
-/// Consul's page about the number of servers, which its warnings mention.
+/// The Consul page on how many servers to run. Warnings about the cluster size link to it.
 const SIZES_PAGE: &str =
     "https://developer.hashicorp.com/consul/docs/reference/architecture/capacity";
 
@@ -36,8 +36,8 @@ settings! {
         flag("bootstrap-safety"), default("majority");
 }
 
-/// Reads `bootstrap_expect`; `None` if it is zero or `bootstrap` is set. [`check`] reports numbers
-/// that are out of range.
+/// Reads `bootstrap_expect`. Returns `None` if the value is zero, or if `bootstrap` is set. An
+/// out-of-range value is reported by [`check`], not here.
 fn expected_servers(it: &mut Reader<'_>) -> Option<u32> {
     let number = u32::try_from(it.value()?.to_i128()?).ok();
     number.filter(|number| *number > 0 && !it.merged.is_on("bootstrap"))
@@ -47,7 +47,8 @@ fn safety(word: &str) -> Result<BootstrapSafety, &'static str> {
     BootstrapSafety::from_word(word).ok_or("is not valid; use majority, strict or open")
 }
 
-/// Checks the combination of these settings. Rules, order and messages are Consul's.
+/// Checks that `server`, `bootstrap` and `bootstrap_expect` do not conflict. The rules, their order
+/// and their messages follow Consul.
 pub(super) fn check(it: &mut Reader<'_>) {
     let (is_server, bootstrap) = (it.merged.is_on("server"), it.merged.is_on("bootstrap"));
     let number = it.merged.find("bootstrap_expect").and_then(Value::to_i128);
@@ -117,7 +118,8 @@ fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number
     }
 }
 
-/// Describes a setting for a conflict error, for example `server = false from default`.
+/// Describes a setting's value and where it was set, for use in an error message. For example:
+/// `server = false from default`.
 fn origin(it: &Reader<'_>, key: &str) -> String {
     it.merged.find(key).map_or_else(String::new, |value| {
         let place = it.merged.place(value);

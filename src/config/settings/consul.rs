@@ -1,6 +1,8 @@
-//! Settings of Consul that have no effect here: addresses, limits, log, metrics, other datacenters.
-//! The text in each row completes a sentence: "KEY has no effect: ...", or "KEY = VALUE ..." for
-//! refused settings.
+//! Consul settings that have no effect in Quorate. This file covers addresses, limits, the log,
+//! metrics and other datacenters.
+//!
+//! Each row gives a reason, which is appended to "KEY has no effect: ". If the setting is refused,
+//! the reason is appended to "KEY = VALUE " instead.
 
 use super::setting::Kind::{Duration, Integer, List, Map, Switch, Text};
 use super::setting::Verdict::{Idle, Missing, Refused};
@@ -121,7 +123,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("telemetry.circonus_check_tags", Text, Idle(NO_SENDING)),
     row("telemetry.circonus_submission_interval", Duration, Idle(NO_SENDING)),
     row("telemetry.circonus_submission_url", Text, Missing(NO_SENDING)).secret(),
-    // Internal settings. Consul accepts them in files, but replaces their values with its own.
+    // Settings internal to Consul. A file may set them, but Consul ignores the configured values.
     row("ae_interval", Duration, Idle(OVERRIDDEN)),
     row("build_date", Text, Idle(OVERRIDDEN)),
     row("check_deregister_interval_min", Duration, Idle(OVERRIDDEN)),

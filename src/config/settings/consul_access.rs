@@ -1,4 +1,4 @@
-//! Settings of Consul for ACLs, and for certificates that servers issue.
+//! Consul settings for ACLs and for server-issued certificates.
 
 use super::setting::Kind::{Duration, Integer, List, Switch, Text};
 use super::setting::Verdict::{Idle, Missing, Refused};

@@ -88,7 +88,8 @@ fn strategy(word: &str) -> Result<RecursorStrategy, &'static str> {
     RecursorStrategy::from_word(word).ok_or("is not valid; use sequential or random")
 }
 
-/// The recursors, with templates expanded and host names resolved.
+/// Reads `recursors`, the list of upstream DNS servers. Expands address templates and resolves host
+/// names.
 fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
     let mut found = Vec::new();
     for value in it.elements()? {

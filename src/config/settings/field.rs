@@ -1,4 +1,5 @@
-//! What the type of a `Config` field implies for its setting: how it is written, shown and read.
+//! Traits for the types of `Config` fields. A field's type determines which values its setting
+//! accepts, and how they are parsed and displayed.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -19,7 +20,7 @@ use crate::tls::MinVersion;
 use crate::types::duration::format_short;
 use crate::types::{Datacenter, NodeId, NodeName};
 
-/// A type in which a setting is stored.
+/// Implemented by every type that stores a setting in `Config`.
 pub(super) trait Field {
     /// The type of the setting in files and flags.
     const KIND: Kind;
@@ -80,9 +81,11 @@ impl<T: Field> Field for BTreeMap<String, T> {
     }
 }
 
-/// A type with a default parser, which `settings!` uses if a setting names no parser of its own.
+/// A type that has a default parser. The `settings!` macro uses this parser unless the setting
+/// specifies another.
 pub(super) trait Plain: Sized {
-    /// `None` if the value is absent or invalid. An invalid value is also reported as an error.
+    /// Parses the current setting. Returns `None` if the value is absent or invalid, and reports an
+    /// error if it is invalid.
     fn read(it: &mut Reader<'_>) -> Option<Self>;
 }
 

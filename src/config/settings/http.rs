@@ -9,7 +9,8 @@ use super::field::Plain as _;
 use super::reader::Reader;
 use crate::config::WRITE_BYTES_MAX;
 
-/// Upper bound for the size limits: a value and its key must together fit into one write.
+/// The highest allowed size limit for values and transactions. It leaves room for a key, because
+/// key and value must fit into a single raft command.
 const VALUE_BYTES_MAX: usize = WRITE_BYTES_MAX - (64 << 10);
 
 settings! {
@@ -77,7 +78,8 @@ settings! {
         written_as_string, show(|c| json!(c.unix_sockets.mode.map(|mode| format!("{mode:04o}"))));
 }
 
-/// `ui_config.dir` shows that the operator wants a web page, so it enables the built-in page.
+/// Returns whether to serve the built-in web page. Setting `ui_config.dir` also enables the page,
+/// since the operator evidently wants a UI.
 fn has_page(it: &mut Reader<'_>) -> Option<bool> {
     Some(bool::read(it)? || it.merged.text("ui_config.dir").is_some())
 }
@@ -123,7 +125,8 @@ fn network(text: &str) -> Result<IpNet, &'static str> {
         ))
 }
 
-/// Reads a size limit, and caps it with a warning at what fits into one write.
+/// Reads a size limit. If the limit exceeds `VALUE_BYTES_MAX`, warns and returns that maximum
+/// instead.
 fn size(it: &mut Reader<'_>) -> Option<usize> {
     let (key, given) = (it.setting.key, usize::read(it)?);
     if given > VALUE_BYTES_MAX {

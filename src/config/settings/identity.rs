@@ -8,7 +8,8 @@ use super::reader::Reader;
 use crate::config::ConfigError;
 use crate::types::{Datacenter, NodeId, NodeName};
 
-/// Limits of `node_meta`, as in Consul: pairs, characters of a name, characters of a value.
+/// `node_meta` has the same limits as in Consul on the number of pairs and on the length of names
+/// and values.
 const META_PAIRS_MAX: usize = 64;
 const META_NAME_CHARS_MAX: usize = 128;
 const META_VALUE_CHARS_MAX: usize = 512;

@@ -1,4 +1,4 @@
-//! Settings for join sources and the gossip key.
+//! Settings that say which agents to join and how gossip is encrypted.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use serde_json::json;
 use super::reader::{Reader, duration};
 use crate::config::{GossipKey, JoinSource, Texts};
 
-/// Maximum number of keys in `encrypt_accept`. A key rotation needs only one. Many more mean that
-/// old keys were never removed, and each key costs another attempt to decrypt a datagram.
+/// Maximum number of keys in `encrypt_accept`. A key rotation needs only one extra key, so a long
+/// list means that old keys were never removed. Each key adds a decryption attempt per datagram.
 const ACCEPTED_MAX: usize = 8;
 
 /// Minimum `reconnect_timeout`. Consul documents this minimum but does not enforce it.
@@ -108,7 +108,8 @@ fn reconnect_timeout(it: &mut Reader<'_>) -> Option<Duration> {
     Some(time.max(RECONNECT_MIN))
 }
 
-/// The keys for decryption only, without duplicates and without the primary key.
+/// Reads `encrypt_accept`, the gossip keys that are used only to decrypt. Skips duplicates, and
+/// skips the key that is set in `encrypt`.
 fn accepted_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
     let mut accepted = Vec::new();
     for value in it.elements()? {

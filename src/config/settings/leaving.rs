@@ -24,7 +24,7 @@ settings! {
     "server_rejoin_age_max" => server_rejoin_age_max = rejoin_age, default("168h");
 }
 
-/// Reads a boolean whose default is true for an agent in `mode`, and false otherwise.
+/// Reads a boolean setting. If the setting is absent, returns whether the agent runs in `mode`.
 fn or_in_mode(it: &mut Reader<'_>, mode: Mode) -> bool {
     bool::read(it).unwrap_or(it.config.mode == mode)
 }

@@ -6,7 +6,7 @@ use super::reader::{COUNT_MAX, Reader};
 use crate::config::{Config, LogLevel};
 use crate::telemetry::Facility;
 
-/// Maximum size of a log file: 16 TiB, more than any disk for logs holds.
+/// Upper bound for `log_rotate_bytes`. At 16 TiB, it is larger than any log disk.
 const ROTATE_BYTES_MAX: i64 = 1 << 44;
 
 settings! {

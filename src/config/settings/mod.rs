@@ -1,10 +1,12 @@
-//! The table of settings, which defines all of them. Files, flags, defaults, the check for unknown
-//! names, `--help`, the pages about settings and compatibility, and `describe` are generated from
-//! it.
+//! Defines all settings in one table.
 //!
-//! Names, flags and defaults are Consul's, except `bootstrap_safety`, `encrypt_accept` and
-//! `ui_config.label`. The table has every setting that Consul 1.21 accepts, and how this program
-//! handles it.
+//! The table drives the parsing of files and flags, the defaults, and the detection of unknown
+//! names. It also generates `--help`, the output of `describe`, and the documentation on settings
+//! and compatibility.
+//!
+//! Names, flags and defaults match Consul. Only `bootstrap_safety`, `encrypt_accept` and
+//! `ui_config.label` are specific to Quorate. The table lists every setting that Consul 1.21
+//! accepts, and records how Quorate handles each.
 
 /// Declares `ROWS`, a part of the table. Each row has this form:
 ///
@@ -72,8 +74,8 @@ use super::report::Report;
 use super::{Config, QueryCheck};
 use reader::Reader;
 
-/// A section of the settings table: its settings, their group, and an optional `--help` heading
-/// that replaces the group's.
+/// A section of the settings table, as `(settings, group, heading)`. If the heading is `None`,
+/// `--help` uses the heading of the group.
 type Part = (&'static [Setting], Group, Option<&'static str>);
 
 /// The parts of the table, in the order of `--help`.
@@ -139,8 +141,10 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Setting> {
     SETTINGS.iter().chain(unsupported.into_iter().flatten())
 }
 
-/// Reads every setting, and checks the rules that involve several. The result may only be used if
-/// `report` has no error. `None` indicates a bug.
+/// Builds the configuration by reading every setting and checking for conflicts between settings.
+///
+/// Errors are added to `report`. If there are any, the caller must discard the result. Returns
+/// `None` only if there is a bug.
 pub(super) fn read(
     merged: &Merged,
     machine: &Machine,
@@ -178,7 +182,7 @@ pub(super) fn by_former(name: &str) -> Option<&'static Setting> {
     all().find(|setting| setting.former.contains(&name))
 }
 
-/// Whether a name in files is that of a block with settings.
+/// Returns whether `key` names a block that contains settings, such as `dns_config`.
 pub(super) fn is_block(key: &str) -> bool {
     all().any(|setting| {
         let rest = setting.key.strip_prefix(key);

@@ -1,4 +1,5 @@
-//! Reads the merged value of one setting, and reports errors with the place where it was set.
+//! Reads individual settings after files, flags and defaults have been merged. Each error says
+//! where the invalid value was set.
 //!
 //! The methods return `None` for a value that is absent or invalid. Reading continues after an
 //! error, so that all errors are reported together; the configuration is then discarded.
@@ -16,10 +17,11 @@ use crate::config::merged::{Merged, plain_text};
 use crate::config::report::Report;
 use crate::config::{Config, ConfigError, QueryCheck, mask, parse_duration};
 
-/// Maximum of settings that count something, so that they fit into 32 bits.
+/// Upper bound for numeric settings such as `raft_trailing_logs`. It keeps their values within 32
+/// bits.
 pub(super) const COUNT_MAX: i64 = 0xffff_ffff;
 
-/// The state of one pass over the table of settings.
+/// Builds a `Config` by reading the settings one at a time.
 pub(super) struct Reader<'a> {
     /// The setting that is being read.
     pub(super) setting: &'static Setting,
@@ -51,7 +53,8 @@ impl<'a> Reader<'a> {
         self.value()?.as_array()
     }
 
-    /// Reads a number within `range`, which has to fit `T`.
+    /// Reads a number and checks that it is in `range`. `T` must be able to hold every number in
+    /// `range`.
     pub(super) fn number<T: TryFrom<i64>>(&mut self, range: RangeInclusive<i64>) -> Option<T> {
         let value = self.value()?;
         let number = i64::try_from(value.to_i128()?).ok();
@@ -85,8 +88,9 @@ impl<'a> Reader<'a> {
         self.accept(self.value()?, parse(self.text().unwrap_or_default()))
     }
 
-    /// Like [`parse`](Self::parse), after expanding address templates. As in Consul, a template
-    /// without a result counts as absent; this causes a warning.
+    /// Like [`parse`](Self::parse), but first expands address templates such as `{{ GetPrivateIP
+    /// }}`. If a template expands to nothing, the setting counts as absent, as in Consul. A warning
+    /// is reported in that case.
     pub(super) fn template<T>(&mut self, parse: impl Fn(&str) -> Result<T, String>) -> Option<T> {
         let (value, text) = (self.value()?, self.text()?);
         let expanded = self.accept(value, self.machine.expand(text))?;
@@ -121,7 +125,8 @@ impl<'a> Reader<'a> {
         Some(pairs.collect())
     }
 
-    /// Returns the result of parsing `value`, or reports the error.
+    /// Converts `read`, the result of parsing `value`, to an `Option`. If parsing failed, reports
+    /// the error.
     pub(super) fn accept<T>(&mut self, value: &Value, read: Result<T, impl Display>) -> Option<T> {
         read.map_err(|why| self.refuse(value, why)).ok()
     }

@@ -7,7 +7,7 @@ use crate::config::ScriptChecks;
 use crate::definition::{CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition};
 use crate::types::Loose;
 
-/// The error for a block that runs a program while scripts are disabled.
+/// The error message for a script check that is configured while script checks are disabled.
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
                           'enable_script_checks' or 'enable_local_script_checks' to true";
 
@@ -56,7 +56,8 @@ settings! {
     "enable_agent_tls_for_checks" => enable_agent_tls_for_checks, default("false"), reloaded;
 }
 
-/// The health checks in a valid block, and whether the block asks for a sidecar proxy.
+/// The result of parsing a service, check or watch block. On success, it holds the block's health
+/// checks and a flag that is true if the block requests a sidecar proxy.
 type Parsed = Result<(Vec<CheckDefinition>, bool), DefinitionError>;
 
 fn service(block: Loose) -> Parsed {
@@ -77,7 +78,8 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
     let runs_scripts = script_checks(it) != ScriptChecks::Off;
     let mut all = Vec::new();
     for block in it.elements()? {
-        // This fails only for keys that are not strings, and there are none.
+        // Conversion to JSON fails only if a map has a non-string key. Configuration keys are
+        // always strings.
         let mut json = serde_json::to_value(block).unwrap_or_default();
         if key == "checks" {
             default_name_to_id(&mut json);
@@ -97,8 +99,8 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
                 it.refuse(block, format!("is invalid{name}: {why}"));
             }
             Ok((checks, _)) if !runs_scripts && checks.iter().any(|one| one.probe.is_script()) => {
-                // `quorate validate` only warns, because a file that it was not given may enable
-                // scripts.
+                // `quorate validate` may see only some of the agent's files, and another file may
+                // enable scripts. So warn instead of failing.
                 if it.machine.is_placeholder {
                     it.report.warn(format!("{subject} {NO_SCRIPTS}"));
                 } else {
@@ -125,7 +127,7 @@ fn script_checks(it: &Reader<'_>) -> ScriptChecks {
     }
 }
 
-/// Uses a check's ID as its name if it has none. Consul allows this in files, but not in the API.
+/// Names an unnamed check after its ID. Consul allows unnamed checks in files, but not in the API.
 fn default_name_to_id(check: &mut Value) {
     let Ok(mut fields) = Loose::new(check.clone()) else {
         return;

@@ -6,22 +6,24 @@ use super::field::Field;
 use super::reader::Reader;
 use crate::config::Config;
 
-/// The type of a setting. Other types are converted if possible: a string with digits is accepted
-/// as a number.
+/// The type of a setting. A value of the wrong type is converted if possible. For example, `"8500"`
+/// is accepted as a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// `true` or `false`, also as text (`"true"`, `"1"`) or as a number.
+    /// A boolean. Numbers, and strings such as `"true"` or `"1"`, are also accepted.
     Switch,
-    /// A whole number, also as text (`"8500"`, `"0x2134"`).
+    /// An integer. Strings such as `"8500"` or `"0x2134"` are also accepted.
     Integer,
-    /// A string, also a number, which is kept as it was written in decimal.
+    /// A string. A number is also accepted, and is converted to decimal text.
     Text,
     /// A duration as text with a unit, such as `30s` or `1h30m`.
     Duration,
-    /// A list, concatenated over all sources; a single element is accepted too. The elements are
-    /// blocks for `services`, `checks` and `watches`, and strings otherwise.
+    /// A list. If several files or flags set it, their lists are concatenated. A single value
+    /// counts as a list of one. The elements are strings, except that `services`, `checks` and
+    /// `watches` hold blocks.
     List,
-    /// Strings by name, merged over all sources. On the command line: `name:value`.
+    /// A map of strings. If several files or flags set it, their entries are merged. A flag takes
+    /// an entry as `name:value`.
     Map,
 }
 
@@ -95,41 +97,45 @@ type Show = fn(&Config) -> Value;
 #[derive(Debug, Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Setting {
-    /// Its name in files, with dots between blocks.
+    /// The setting's path in configuration files, such as `dns_config.soa.retry`.
     pub key: &'static str,
-    /// Its flag without the dash, if it has one.
+    /// The setting's command-line flag, if any. The leading dash is omitted.
     pub flag: Option<&'static str>,
     /// Its type.
     pub kind: Kind,
-    /// Its default as it would be written in a file; `None` if there is none, or if it depends on
-    /// other settings. The documentation then describes it.
+    /// The default value, as it would be written in a file. `None` if the setting has no fixed
+    /// default. A default that depends on other settings is described in `doc` instead.
     pub default: Option<&'static str>,
     /// Its group.
     pub group: Group,
     /// Whether its value is never shown.
     pub is_secret: bool,
-    /// Whether a reload applies it. Otherwise it needs a restart.
+    /// Whether a change to this setting takes effect on reload. If false, the agent must be
+    /// restarted.
     pub is_reloaded: bool,
     /// Its documentation in one or more sentences.
     pub doc: &'static str,
     /// Its heading in `--help` and in the documentation.
     pub heading: &'static str,
     pub(crate) verdict: Verdict,
-    /// Deprecated names at the top level of a file, which are accepted with a warning.
+    /// Deprecated top-level names for this setting. They still work, but cause a warning.
     pub(crate) former: &'static [&'static str],
-    /// For an unsupported setting, the values that match what Quorate does anyway and so cause no
-    /// warning or error, such as `false` for `acl.enabled`. `=key` stands for the value of the
-    /// setting `key`.
+    /// Values that are accepted silently even though the setting is unsupported. They describe what
+    /// Quorate does anyway, such as `acl.enabled = false`. An entry of the form `=key` matches the
+    /// value of the setting named `key`.
     pub(crate) harmless: &'static [&'static str],
     /// The name of a boolean setting that, when false, disables this setting.
     pub(crate) enabled_by: Option<&'static str>,
     /// The default with `-dev`, if it differs.
     pub(crate) dev: Option<&'static str>,
-    /// Whether zero means the default, as in Consul. Generated files often contain such zeros.
+    /// Whether a value of zero selects the default, as in Consul. Generated configuration files
+    /// often contain such zeros.
     pub(crate) zero_is_default: bool,
-    /// Whether the value may contain nested blocks. A list then holds blocks, as `services` does,
-    /// and any other kind accepts any value. This is not a [`Kind`] variant, because adding one
-    /// would break exhaustive matches in other crates.
+    /// Whether the value may contain nested blocks. For a list such as `services`, this means that
+    /// the elements are blocks. For every other kind, it means that any value is accepted.
+    ///
+    /// This is a flag because a new [`Kind`] variant would break exhaustive matches in other
+    /// crates.
     pub(crate) is_nested: bool,
     /// Returns the setting's value for display, with secrets masked; `None` for settings without
     /// effect.
@@ -172,7 +178,7 @@ pub(super) const fn any(key: &'static str, verdict: Verdict) -> Setting {
 }
 
 impl Setting {
-    /// A setting whose kind follows from the type of its field.
+    /// Declares a supported setting, and infers its `Kind` from the type of its `Config` field.
     pub(super) const fn typed<T: Field>(key: &'static str, _field: fn(&Config) -> &T) -> Self {
         row(key, T::KIND, Verdict::Works)
     }
@@ -219,8 +225,8 @@ impl Setting {
         self
     }
 
-    /// Sets a custom display function. A reload then detects changes by comparing its output, so do
-    /// not use this for secrets, whose output is masked.
+    /// Sets a custom display function. A reload then uses the displayed value to detect changes. Do
+    /// not use this for secrets: they are masked, so a change would go unnoticed.
     pub(super) const fn show(mut self, show: Show) -> Self {
         self.show = Some(show);
         self.differs = |_, _| false;
@@ -247,7 +253,7 @@ impl Setting {
         self.show.is_some()
     }
 
-    /// The name of the expected type in errors.
+    /// Describes the expected type, for use in error messages.
     pub(crate) const fn wanted(&self) -> &'static str {
         if self.is_nested {
             "a block, or a list of blocks"

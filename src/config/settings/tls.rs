@@ -90,8 +90,8 @@ settings! {
         was(&["verify_incoming_https"]), reloaded;
 }
 
-/// Checks the effective settings of the server port and of HTTPS, and reports each contradiction
-/// once. The files are not read until the agent starts.
+/// Reports conflicting TLS settings for the server port and the HTTPS port. A conflict that affects
+/// both ports is reported once. Certificate and key files are not checked until the agent starts.
 pub(super) fn check(it: &mut Reader<'_>) {
     let ports = [it.config.tls_of_rpc(), it.config.tls_of_https()];
     for (is_wrong, text, hint) in ports.iter().flat_map(contradictions) {
@@ -103,8 +103,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     }
 }
 
-/// Settings that contradict each other, as (applies, message, hint). The messages are Consul's
-/// where it has the same rule.
+/// Evaluates the rules against conflicting TLS settings. Returns `(is_violated, message, hint)` for
+/// each rule. Rules that Consul also has use Consul's message.
 fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5] {
     let has_ca = rpc.ca_file.is_some();
     let (has_cert, has_key) = (rpc.cert_file.is_some(), rpc.key_file.is_some());
@@ -139,8 +139,8 @@ fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5
     ]
 }
 
-/// Parses a TLS version; `tls12` is the form in Consul's old setting. TLS 1.0 and 1.1 are not
-/// supported, so a minimum below 1.2 is raised to 1.2.
+/// Parses a minimum TLS version. Also accepts Consul's older spellings, such as `tls12`. TLS 1.0
+/// and 1.1 are not supported, so they are treated as 1.2.
 fn min_version(word: &str) -> Result<MinVersion, &'static str> {
     match word {
         "TLSv1_0" | "TLSv1_1" | "TLSv1_2" | "TLS_AUTO" | "tls10" | "tls11" | "tls12" => {

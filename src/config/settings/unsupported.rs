@@ -1,5 +1,5 @@
-//! Settings of Consul that have no effect here: warns about missing features, and refuses settings
-//! that would be unsafe to ignore.
+//! Reports Consul settings that Quorate does not support. A setting for a missing feature causes a
+//! warning. A setting that would be unsafe to ignore causes an error.
 
 use figment::value::Value;
 
@@ -31,8 +31,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     }
 }
 
-/// Whether a value changes nothing: it describes what this program does anyway, or its feature
-/// is switched off.
+/// Returns whether an unsupported setting can be ignored silently. That is the case if `value`
+/// matches what Quorate does anyway, or if another setting turns the feature off.
 fn is_harmless(it: &Reader<'_>, value: &Value) -> bool {
     let (setting, text) = (it.setting, plain_text(value));
     let is_off = |key: &str| it.merged.find(key).and_then(Value::to_bool) == Some(false);

@@ -45,7 +45,7 @@ impl<'a> Cursor<'a> {
         Some(found)
     }
 
-    /// Consumes `text` and returns true if the input continues with it.
+    /// If the remaining input starts with `text`, consumes `text` and returns true.
     pub(super) fn eat(&mut self, text: &str) -> bool {
         let is_next = self.rest().starts_with(text);
         if is_next {
@@ -66,7 +66,7 @@ impl<'a> Cursor<'a> {
         before.get(..taken).unwrap_or_default()
     }
 
-    /// Reads the rest of the line without its end.
+    /// Reads up to, but not including, the next newline.
     pub(super) fn take_line(&mut self) -> &'a str {
         self.take_while(|c| c != '\n')
     }
@@ -76,7 +76,7 @@ impl<'a> Cursor<'a> {
         fail_at(self.pos, why)
     }
 
-    /// An error that names the next character, or the end, and what was expected.
+    /// Fails with an error saying that `wanted` was expected, and what was found instead.
     pub(super) fn unexpected<T>(&self, wanted: &str) -> Result<T, SyntaxError> {
         match self.peek() {
             Some(found) => self.fail(format!("expected {wanted}, found {found:?}")),

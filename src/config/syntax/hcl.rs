@@ -1,9 +1,9 @@
 //! A parser for HCL 1, the dialect that Consul uses. HCL 2 is another language.
 //!
-//! It follows the grammar of hashicorp/hcl at version 1 (`parser.objectList`, `objectItem`,
-//! `object`, `listType`): an entry is a key, `=` and a value, or keys and a block. Commas and line
-//! ends between entries are optional, and keys may be quoted. There is one extension: a key without
-//! quotes may contain dots, which stand for nested blocks.
+//! The parser follows the grammar of hashicorp/hcl version 1 (`parser.objectList`, `objectItem`,
+//! `object`, `listType`). An entry is either `key = value` or `key1 key2 { ... }`. Commas and
+//! newlines between entries are optional, and keys may be quoted. As the only extension, an
+//! unquoted key may contain dots: `a.b = 1` means `a { b = 1 }`.
 
 use super::cursor::{Cursor, fail_at};
 use super::{Entry, Position, SyntaxError, Tree, check_depth, number, quoted};
@@ -74,7 +74,8 @@ impl Parser<'_> {
         nest(keys, value, pos)
     }
 
-    /// Parses one key. Dots in a key without quotes separate blocks.
+    /// Parses a key. An unquoted key such as `a.b` is split at the dots, giving one key per nesting
+    /// level.
     fn key(&mut self) -> Result<Vec<Key>, SyntaxError> {
         let pos = self.cursor.pos();
         match self.cursor.peek() {

@@ -1,13 +1,14 @@
 //! A strict parser for JSON (RFC 8259): no comments, no trailing commas, one object and nothing
 //! after it.
 //!
-//! `serde_json` does not report the line of a value, which errors need. Tests compare the results
-//! of both parsers.
+//! Error messages need the line number of each value, and `serde_json` does not provide it. Tests
+//! check that this parser agrees with `serde_json`.
 
 use super::cursor::{Cursor, fail_at};
 use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quoted};
 
-/// Parses a document. As in Consul, JSON in an HCL file may have trailing commas.
+/// Parses a JSON document. An HCL file may also contain JSON. In that case `format` is `Hcl`, and
+/// trailing commas are allowed, as in Consul.
 pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
     let mut cursor = Cursor::new(text);
     skip_whitespace(&mut cursor);

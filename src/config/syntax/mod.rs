@@ -1,7 +1,7 @@
-//! Parses configuration files in all formats into the same tree.
+//! Parses HCL, JSON and TOML configuration files into a common tree type.
 //!
-//! Every key and value has its line and column, so that later errors can name them. This module
-//! knows no settings: [`layer`](super::layer) interprets the keys.
+//! The tree records the line and column of every key and value, for use in error messages. This
+//! module handles only syntax. [`layer`](super::layer) maps the keys to settings.
 
 mod cursor;
 mod hcl;
@@ -34,8 +34,7 @@ impl Position {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SyntaxError {
     pub pos: Position,
-    /// What is wrong. It quotes at most one character of the text, because the text may be a
-    /// secret.
+    /// The error message. It quotes at most one character of the input, which may contain secrets.
     pub why: String,
 }
 
@@ -112,8 +111,8 @@ impl Format {
         })
     }
 
-    /// A hint for the syntax error at `pos`, if it is typical of text that was copied from a web
-    /// page or a word processor.
+    /// Returns a hint if the syntax error at `pos` looks like a copy-and-paste mistake, such as
+    /// curly quotes from a web page or word processor.
     fn cause(self, text: &str, pos: Position) -> Option<&'static str> {
         let (_, line) = (1..).zip(text.lines()).find(|(at, _)| pos.line.eq(at))?;
         let rest = (1..)
@@ -132,8 +131,8 @@ impl Format {
     }
 }
 
-/// Parses a whole number as HCL 1 writes it. Strings that are converted to numbers use the same
-/// notation.
+/// Parses an integer in HCL 1 notation. This is also used when a numeric setting is given as a
+/// string.
 pub(super) fn parse_integer(text: &str) -> Option<i64> {
     match number::parse_hcl(text)? {
         Tree::Integer(number) => Some(number),

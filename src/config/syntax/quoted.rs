@@ -157,9 +157,9 @@ fn json_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxErr
 
 /// Parses a heredoc of HCL 1, `<<MARK` or `<<-MARK`. The cursor is at the first `<`.
 ///
-/// The text ends before the line with the mark, and includes its last line end. With `<<-`, the
-/// white space before the closing mark is removed from every line, if every line has it
-/// (hashicorp/hcl, `token.unindentHeredoc`).
+/// The string consists of all lines before the closing `MARK`, including the final newline. With
+/// `<<-`, the indentation of the closing `MARK` is stripped from every line. If any line lacks that
+/// indentation, nothing is stripped (hashicorp/hcl, `token.unindentHeredoc`).
 pub(super) fn parse_heredoc(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
     let opened = cursor.pos();
     if !cursor.eat("<<") {

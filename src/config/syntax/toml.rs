@@ -25,7 +25,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
 struct Lines<'a> {
     text: &'a str,
     is_ascii: bool,
-    /// The byte offsets at which lines begin, without the first line.
+    /// The byte offset of the start of each line, from the second line on.
     starts: Vec<usize>,
 }
 

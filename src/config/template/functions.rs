@@ -34,7 +34,8 @@ const NAMES: [&str; 19] = [
     "unique",
 ];
 
-/// Calls a function. The result of the previous command in the pipeline is the last argument.
+/// Calls the template function `name`. In a pipeline such as `a | b`, the result of `a` is passed
+/// as the last argument to `b`.
 pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Value, String> {
     use Value::{Interfaces, Text};
     let of_name = |pattern: &str| {
@@ -124,7 +125,8 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
     })
 }
 
-/// Addresses that other machines may reach, starting with that of the default route.
+/// Returns the private or the public addresses that other machines may be able to reach. The
+/// interface with the default route comes first.
 fn reachable(all: &[Interface], is_private: bool) -> Result<Vec<Interface>, String> {
     let up = select("flags", "forwardable", all.to_vec(), true)?;
     let up = select("flags", "up", up, true)?;
@@ -141,7 +143,8 @@ fn join(list: &[Interface], by: &str, between: &str) -> Result<String, String> {
     Ok(texts.collect::<Result<Vec<_>, _>>()?.join(between))
 }
 
-/// The interface attribute named `by`, such as `address`; empty if there is no interface.
+/// Returns the attribute `by` of an interface, such as its `address`. Returns an empty string if
+/// `one` is `None`.
 fn attribute(by: &str, one: Option<&Interface>) -> Result<String, String> {
     let read: fn(&Interface) -> String = match by.to_lowercase().as_str() {
         "address" | "host" => |one| one.addr.to_string(),
@@ -221,8 +224,8 @@ fn select(
     Ok(list)
 }
 
-/// A condition in a template's `flags` filter, such as `up` or `forwardable`: the interface flags
-/// that it requires, and a test for the address.
+/// A condition in a template's `flags` filter, such as `up` or `forwardable`. The first element
+/// holds the flags that the interface must have. The second tests the IP address.
 type Flag = (Option<Flags>, Option<fn(IpAddr) -> bool>);
 
 fn flag(word: &str) -> Option<Flag> {
@@ -254,8 +257,10 @@ fn flag(word: &str) -> Option<Flag> {
     })
 }
 
-/// Whether an interface matches the flags. As in go-sockaddr, either the interface has all the
-/// interface flags, or its address has one of the address properties.
+/// Returns whether an interface passes a template's `flags` filter.
+///
+/// Some conditions test the interface (`up`), and others test its address (`forwardable`). As in
+/// go-sockaddr, it is enough to meet all interface conditions, or any one address condition.
 fn has_flags(flags: &[Flag], one: &Interface) -> bool {
     let mut required = flags.iter().filter_map(|(flags, _)| *flags).peekable();
     let of_interface =

@@ -86,7 +86,7 @@ pub(super) fn contains(range: &str, addr: IpAddr) -> Option<bool> {
     Some(addr_width == width && (network ^ addr) & mask(bits, width) == 0)
 }
 
-/// An address as a number, and its length in bits.
+/// Converts an IP address to an integer. Also returns the address width: 32 or 128 bits.
 pub(super) fn number(addr: IpAddr) -> (u128, u32) {
     match addr {
         IpAddr::V4(addr) => (addr.to_bits().into(), Ipv4Addr::BITS),
@@ -94,7 +94,7 @@ pub(super) fn number(addr: IpAddr) -> (u128, u32) {
     }
 }
 
-/// The address for a number. Numbers that are too large wrap around.
+/// Converts an integer to an IP address of `width` bits. Excess high bits are discarded.
 pub(super) fn address(number: u128, width: u32) -> IpAddr {
     let bits = u32::try_from(number & u128::from(u32::MAX)).unwrap_or_default();
     if width == Ipv4Addr::BITS {

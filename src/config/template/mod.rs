@@ -1,8 +1,10 @@
-//! Expands the templates in addresses, such as `{{ GetPrivateIP }}`, with the addresses of a
-//! machine. They have the functions of go-sockaddr and the syntax of Go's `text/template`.
+//! Expands address templates, such as `{{ GetPrivateIP }}`, to the machine's IP addresses.
+//! Templates use the syntax of Go's `text/template` and the functions of go-sockaddr.
 //!
-//! Pure: the interfaces are an argument. An error completes the sentence "KEY = VALUE ...". Of Go's
-//! statements, pipelines and `range` are supported, but not variables, `if` and `with`.
+//! Pipelines and `range` are supported. Variables, `if` and `with` are not.
+//!
+//! This module does no I/O: the caller passes in the network interfaces. Error messages are worded
+//! to follow the prefix "KEY = VALUE ".
 
 mod functions;
 mod interface;

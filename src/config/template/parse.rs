@@ -17,7 +17,7 @@ pub(super) enum Node {
     Each(Pipeline, Vec<Self>),
 }
 
-/// The commands of a template pipeline, `a | b`. Each gets the result of the previous one.
+/// A template pipeline, such as `a | b`. Each command receives the result of the previous command.
 pub(super) type Pipeline = Vec<Vec<Term>>;
 
 /// A term in a command.

@@ -1,5 +1,5 @@
-//! Tracks the clusters that an agent has been in contact with before it has a cluster id of its
-//! own. An agent that finds two clusters joins neither.
+//! Remembers which clusters an agent has contacted while it does not yet belong to any. If the
+//! agent finds two different clusters, it joins neither.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
-/// How long a cluster is remembered after the last contact. This is twice the interval at which an
-/// idle agent queries its join sources (such as `retry_join` entries), so that one missed lookup
-/// does not make it forget the cluster at once.
+/// How long a cluster is remembered after the last contact. An idle agent looks up its `retry_join`
+/// entries every five minutes. Twice that interval keeps a single missed lookup from making the
+/// agent forget the cluster at once.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
 /// The clusters that this agent has been in contact with while it had no cluster id. Holds one

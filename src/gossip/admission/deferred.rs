@@ -1,9 +1,9 @@
-//! Holds member lists that an agent without a cluster receives before its own join sources have
-//! returned a result (ADR 18).
+//! Holds back member lists that reach a new agent too early (ADR 18). A list is too early if the
+//! agent has no cluster yet and is still waiting for results from its own `retry_join` entries.
 //!
-//! A peer that connects that early may be looking for the previous owner of this IP address.
-//! Merging its list could pull this agent into the wrong cluster. The list still proves that a
-//! cluster exists, so this agent does not bootstrap a second one.
+//! The sender may be trying to reach an agent that used to have this IP address. Merging the list
+//! could then pull this agent into the wrong cluster. The list does prove that a cluster exists,
+//! though, so it stops this agent from bootstrapping a new cluster.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,8 @@ use crate::types::{Announcement, ClusterId};
 /// exchange of member lists).
 const RECORDS_MAX: usize = 64;
 
-/// Received member lists that are not merged until this agent's own join sources (such as
-/// `retry_join` entries) return a result. Only the newest list from each cluster is kept.
+/// Member lists that were received but not merged yet. They are held until this agent's own
+/// attempts to join (`retry_join`) return a result. Only the newest list from each cluster is kept.
 #[derive(Debug, Default)]
 pub(super) struct Deferred(BTreeMap<ClusterId, MemberList>);
 
@@ -31,8 +31,8 @@ impl Deferred {
         }
     }
 
-    /// Defers one member's announcement (its description of itself), unless a member list from its
-    /// cluster is already deferred.
+    /// Holds back a member's description of itself, to be merged later. Does nothing if a member
+    /// list from the same cluster is already being held.
     pub(super) fn add(&mut self, says: Announcement, renewal: u32) {
         if says.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
             let (from, others) = (Record::alive(says, renewal), Vec::new());

@@ -1,12 +1,13 @@
-//! Decides whether a received member list or announcement is merged, deferred or refused.
+//! Decides whether to merge, defer or refuse membership data received from other agents.
 //!
-//! The sender of a list is checked first. If the sender conflicts with this agent or a known
-//! member, the push/pull fails on both sides. If another member in the list conflicts, only that
-//! member is skipped.
+//! A member can conflict with this agent or with a known member, for example by having the same
+//! name. If the sender of a member list conflicts, the whole exchange fails on both sides. If any
+//! other member in the list conflicts, only that member is skipped.
 //!
-//! An agent that has no cluster id and has been in contact with two clusters is *ambiguous*. It
-//! sends no datagrams, because they would leak new agents from each cluster into the other. The
-//! member list that it sends contains one member of each cluster, so that both clusters refuse it.
+//! An agent is *ambiguous* if it belongs to no cluster yet but has contacted two. Such an agent
+//! sends no datagrams, because they would leak new agents from one cluster into the other. When it
+//! sends a member list, it includes one member of each cluster. Each cluster then sees a foreign
+//! member and refuses the agent.
 
 mod clusters;
 mod deferred;
@@ -22,16 +23,16 @@ use super::table::{List, Table, Update, rules};
 use super::wire::{MemberList, News, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 
-/// Maximum number of clusters to track. An agent that knows of two already joins neither, so a
-/// small limit is enough.
+/// Maximum number of clusters that a new agent keeps track of. A small limit is enough, because
+/// finding just two clusters already stops the agent from joining.
 const CLUSTERS_MAX: usize = 4;
 
 /// Keeps an agent that has no cluster id yet from joining the wrong cluster. Tracks the clusters
 /// that it has been in contact with, and holds member lists that arrived too early to merge.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// Received member lists that wait to be merged. `Some` until the agent's own join sources
-    /// (such as `retry_join` entries) have returned a result.
+    /// Received member lists that are being held back. This is `Some` while the agent waits for the
+    /// result of its own attempts to join (`retry_join`).
     deferred: Option<Deferred>,
     met: MetClusters,
     /// The result of the last [`Self::is_ambiguous`].
@@ -39,14 +40,14 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Starts deferring member lists and announcements that carry a cluster id, until
-    /// [`Self::open`].
+    /// Starts holding back membership data from existing clusters. The data is held until
+    /// [`Self::open`] is called.
     pub(crate) fn start_deferring(&mut self) {
         self.deferred.get_or_insert_default();
     }
 
-    /// Stops deferring and returns the deferred lists to merge. Discards them instead if this agent
-    /// has already found a cluster through its join sources.
+    /// Stops holding back member lists, and returns the held lists for the caller to merge. If this
+    /// agent has found a cluster in the meantime, the lists are discarded instead.
     pub(crate) fn open(&mut self, list: &List) -> Vec<MemberList> {
         let wanted = self.deferred.take().filter(|_| list.cluster().is_none());
         wanted.unwrap_or_default().into_lists()
@@ -56,9 +57,12 @@ impl Admission {
         self.deferred.is_some() && list.cluster().is_none()
     }
 
-    /// Returns `theirs` if it can be merged now. Holds it back and returns `None` if it comes from
-    /// a cluster while this agent is still waiting for its join sources. A list from a sender with
-    /// this agent's node id is never deferred, because both agents have to learn of the conflict.
+    /// Returns the received list `theirs` if it can be merged now. Otherwise stores the list for
+    /// later and returns `None`.
+    ///
+    /// Lists from an existing cluster are held back while this agent waits for results from its own
+    /// `retry_join` entries. The exception is a sender with the same node id as this agent, because
+    /// both agents need to learn of that conflict.
     pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
         let is_early = self.is_deferring(list)
             && theirs.from.says.node_id != list.own().node_id
@@ -70,17 +74,19 @@ impl Admission {
         None
     }
 
-    /// Sets a gossiped announcement aside while this agent waits for its join sources. Only
-    /// announcements with a cluster id are kept.
+    /// Holds back a gossiped member announcement while this agent waits for results from its
+    /// `retry_join` entries. Drops the announcement if the member has no cluster id.
     pub(crate) fn defer_news(&mut self, news: News) {
         if let (Some(deferred), News::Says { says, renewal }) = (&mut self.deferred, news) {
             deferred.add(says, renewal);
         }
     }
 
-    /// Whether this agent has no cluster id and knows of two clusters, in which case it joins
-    /// neither. Besides the clusters contacted directly, this counts the cluster of the members in
-    /// `list`. Another new agent may have passed those members on.
+    /// Returns whether this agent belongs to no cluster yet, but has found more than one. Such an
+    /// agent joins none of them.
+    ///
+    /// A cluster counts if this agent contacted it directly, or if its members appear in `list`.
+    /// This agent may have learned of those members indirectly, through another new agent.
     pub(crate) fn is_ambiguous(&mut self, now: Instant, list: &List) -> bool {
         let mut clusters = self.met.recent(now).chain(list.cluster());
         let first = clusters.next();
@@ -92,9 +98,11 @@ impl Admission {
         self.was_ambiguous
     }
 
-    /// The clusters that this agent knows to exist; empty once it has a cluster id itself. Also
-    /// counts data that is not merged yet: member lists that arrived during startup, and
-    /// announcements from members whose new address is still being checked.
+    /// Returns the clusters that this agent has heard of. Returns an empty set once the agent
+    /// belongs to a cluster.
+    ///
+    /// Unmerged data counts too. That includes member lists held back during startup, and
+    /// announcements from members whose change of address is still being verified.
     pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
         if table.list.own().cluster.is_some() {
             return BTreeSet::new();
@@ -107,16 +115,18 @@ impl Admission {
         clusters
     }
 
-    /// Remembers the cluster of a push/pull partner, so that an agent without a cluster id notices
-    /// when it has found two clusters. Ignores partners in other datacenters.
+    /// Records the cluster of `partner`, the peer in a member list exchange. This lets a new agent
+    /// notice that it has reached two different clusters. Peers in other datacenters are ignored.
     pub(crate) fn meet(&mut self, now: Instant, list: &List, partner: &Record) {
         if list.own().cluster.is_none() && partner.says.datacenter == list.own().datacenter {
             self.met.add(now, partner);
         }
     }
 
-    /// The member list to send to a peer. An agent that has found two clusters lists just one
-    /// member of each, so that both clusters refuse it.
+    /// Builds the member list to send to a peer.
+    ///
+    /// If this agent has found two clusters, the list holds just one member of each. Either cluster
+    /// then sees a foreign member, and refuses this agent.
     pub(crate) fn outgoing(&self, table: &Table) -> Option<MemberList> {
         let own = table.list.own().node_id;
         let mut others: Vec<Record> = table.records().collect();
@@ -127,8 +137,9 @@ impl Admission {
         Some(MemberList { from, others })
     }
 
-    /// Applies or defers the announcements and leave intents from a datagram. Returns the members
-    /// whose entries changed.
+    /// Applies the news in a datagram: members describing themselves, or saying that they are
+    /// leaving. During startup, some news is held back instead. Returns the ids of the members that
+    /// changed.
     pub(crate) fn apply_news(&mut self, table: &mut Table, news: Vec<News>) -> BTreeSet<NodeId> {
         let mut changed = BTreeSet::new();
         let is_deferring = self.is_deferring(&table.list);
@@ -149,7 +160,8 @@ impl Admission {
         changed
     }
 
-    /// Merges the list of a push/pull partner, or refuses the partner and merges nothing.
+    /// Merges a peer's member list into `table`. If a conflict rules out the peer, returns that
+    /// conflict and merges nothing.
     pub(crate) fn merge(
         &mut self,
         now: Instant,
@@ -199,8 +211,8 @@ impl Admission {
         let Party { addr, node_id, .. } = conflict.theirs;
         let is_direct = conflict.refused_by == Some(RefusedBy::Other);
         match (conflict.kind, is_direct) {
-            // The refusal came from a third member, which lists another agent with this node id or
-            // name. Contact that agent directly to confirm the conflict.
+            // The peer refused us because it knows a third agent with our node id or name. Contact
+            // that third agent directly to confirm the conflict.
             (ConflictKind::NodeId, false) => table.follow_ups.conflicting = Some(addr),
             (ConflictKind::NodeName, false) => table.follow_ups.same_name = Some(addr).zip(node_id),
             (
@@ -219,8 +231,8 @@ impl Admission {
     }
 }
 
-/// Prunes a member that is listed without a cluster id, if the conflict shows that it has since
-/// joined another cluster.
+/// Removes a member from `table` if `conflict` shows that the member has joined a different
+/// cluster. This applies only to members that `table` still lists as having no cluster.
 fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     let theirs = &conflict.theirs;
     if conflict.kind == ConflictKind::Cluster
@@ -233,8 +245,8 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     }
 }
 
-/// Builds a member record from one party of a conflict, in order to remember that party's cluster.
-/// The record is incomplete, so it is never added to the member table.
+/// Converts one side of a conflict to a member `Record`, so that its cluster can be remembered.
+/// Some fields are unknown, so the record is never added to the member table.
 fn as_record(party: &Party) -> Option<Record> {
     let says = Announcement {
         node_id: party.node_id?,

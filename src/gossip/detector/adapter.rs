@@ -21,7 +21,7 @@ use crate::types::NodeId;
 /// foca with our codec and broadcast handler.
 pub(crate) type Foca = foca::Foca<Identity, Codec, StdRng, NewsHandler>;
 
-/// How many members one round of gossip, or one indirect probe, goes to (memberlist's
+/// Number of members contacted in each gossip round and in each indirect probe (memberlist's
 /// `GossipNodes` and `IndirectChecks`).
 const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
@@ -33,8 +33,8 @@ const TRANSMISSIONS_MIN: u8 = 10;
 /// proved too low: in a cluster of fifty, one agent never heard of a member's failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
-/// The suspicion timeout starts to grow when log2 of the cluster size, rounded down, exceeds this
-/// value: at 128 members.
+/// The suspicion timeout is constant while `floor(log2(members))` is at most this value. It
+/// therefore starts to grow at 128 members.
 const SUSPICION_DOUBLINGS: u32 = 6;
 
 /// Creates the foca instance for an agent that has just started.
@@ -46,9 +46,9 @@ pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &Shar
     Foca::with_custom_broadcast(identity, config(tuning, 1), rng, codec, NewsHandler)
 }
 
-/// Builds foca's configuration for a cluster of this size. The suspicion timeout and the number of
-/// times an update is gossiped grow with the logarithm of the size, as in memberlist
-/// (`SuspicionMult`, `RetransmitMult`).
+/// Builds foca's configuration for a cluster of `members` agents. Larger clusters get a longer
+/// suspicion timeout, and gossip each update more times. Both grow logarithmically, as in
+/// memberlist (`SuspicionMult`, `RetransmitMult`).
 pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
     let digits = doublings(members);
     let transmissions =
@@ -69,8 +69,9 @@ pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
     }
 }
 
-/// How long a member suspected of failure has to prove that it is alive. The timeout grows with the
-/// cluster, because the proof takes longer to spread (measured: under 0.5 s with up to 64 members).
+/// Returns how much time a suspected member gets to show that it is alive. Larger clusters allow
+/// more time, because the member's reply takes longer to spread by gossip. In measurements with up
+/// to 64 members, spreading took under 0.5 s.
 pub(crate) fn suspicion(tuning: &Tuning, members: usize) -> Duration {
     let digits = doublings(members).max(SUSPICION_DOUBLINGS);
     tuning.suspicion.saturating_mul(digits) / SUSPICION_DOUBLINGS
@@ -131,8 +132,9 @@ pub(crate) struct Codec {
 impl foca::Codec<Identity> for Codec {
     type Error = CodecError;
 
-    /// Encodes the header, and copies this agent's SWIM incarnation number from it to the member
-    /// table. Member list exchanges need that number, and foca exposes it nowhere else.
+    /// Encodes a message header. As a side effect, saves this agent's SWIM incarnation number in
+    /// the member table. Member list exchanges need that number, and foca exposes it only in
+    /// headers.
     fn encode_header(
         &mut self,
         header: &Header<Identity>,
@@ -152,9 +154,9 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)?;
         let mut table = self.table.lock();
         if !table.list.contains(&header.src) {
-            // Exchange member lists with the unknown sender only if the datagram names this agent
-            // as its recipient. Otherwise it may be meant for an agent that used to have this
-            // address, and contacting the sender could pull this agent into the wrong cluster.
+            // The sender is unknown. Ask for its member list only if the datagram is addressed to
+            // our node id. Any other datagram may be meant for a previous owner of our address, and
+            // contacting its sender could pull us into the wrong cluster.
             if header.dst.node_id == table.list.own().node_id {
                 table.pending.unknown_sender = Some(header.src.addr);
             }
@@ -174,8 +176,9 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)
     }
 
-    /// Hides unknown members from foca: an update about such a member is replaced with a no-op
-    /// update stating that the sender is alive.
+    /// Decodes a membership update. If the update is about a member that is not in the member
+    /// table, foca must not see it. In that case, returns a harmless substitute that says "the
+    /// sender is alive".
     fn decode_member(&mut self, buf: impl Buf) -> Result<foca::Member<Identity>, CodecError> {
         let member: foca::Member<Identity> = PostcardCodec
             .decode_member(buf)
@@ -237,7 +240,7 @@ pub(super) fn take_header(rest: &mut &[u8]) -> Option<Header<Identity>> {
     foca::Codec::<Identity>::decode_header(&mut PostcardCodec, rest).ok()
 }
 
-/// Encodes a ping outside foca's probe cycle, optionally with an update about a member.
+/// Encodes an extra ping that foca did not schedule. The ping can carry one membership update.
 pub(crate) fn encode_ping(
     header: &Header<Identity>,
     news: Option<&foca::Member<Identity>>,
@@ -254,8 +257,9 @@ pub(crate) fn encode_ping(
 /// Parses the [`News`] items piggybacked on a payload, skipping items of an unknown kind. Returns
 /// nothing if the payload is malformed or addressed to another node.
 ///
-/// Call this before passing the payload to foca, which rejects unknown senders. A new sender's own
-/// announcement may be in this very payload, as is common when many agents join at once.
+/// Call this before passing the payload to foca. foca rejects unknown senders, and the item that
+/// introduces a new sender may be in this same payload. That is common when many agents join at
+/// once.
 pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
     items(payload, own).flat_map(parse_news).collect()
 }

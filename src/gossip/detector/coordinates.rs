@@ -1,5 +1,7 @@
-//! Measures round trips for network coordinates. It times the random probes that are sent anyway,
-//! and adds this agent's position to their acknowledgements.
+//! Measures round-trip times in order to compute this agent's network coordinate.
+//!
+//! No extra messages are needed. The agent times the failure detector's regular pings, and attaches
+//! its own coordinate when it acks a ping.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use crate::types::{Coordinate, NodeId, Real};
 /// The target and sequence number of a probe.
 type Probe = (NodeId, u8);
 
-/// This agent's coordinate and the measurements behind it.
+/// Holds this agent's network coordinate, and the round-trip times used to update it.
 #[derive(Debug)]
 pub(crate) struct Coordinates {
     vivaldi: Vivaldi,
@@ -49,9 +51,11 @@ impl Coordinates {
         }
     }
 
-    /// Starts timing an outgoing ping, or appends this agent's position to an outgoing ack. Pings
-    /// with sequence number 0 are not timed: they are sent repeatedly, so an ack cannot be matched
-    /// to one ping.
+    /// Inspects an outgoing payload. For a ping, records the send time. For an ack, appends this
+    /// agent's network coordinate.
+    ///
+    /// Sequence number 0 is skipped. Many pings share that number, so there is no way to tell which
+    /// ping an ack belongs to.
     pub(super) fn sending(&mut self, now: Instant, payload: &mut Vec<u8>) {
         let header = adapter::take_header(&mut payload.as_slice());
         match header.map(|it| (it.dst.node_id, it.message)) {
@@ -61,8 +65,8 @@ impl Coordinates {
         }
     }
 
-    /// Updates the coordinate if the payload acknowledges the probe in flight and carries the
-    /// sender's position.
+    /// Inspects an incoming payload. If it is the ack for the ping being timed, and includes the
+    /// sender's network coordinate, updates this agent's coordinate.
     pub(super) fn received(&mut self, now: Instant, header: &Header<Identity>, payload: &[u8]) {
         let from = header.src.node_id;
         if let Message::Ack(number) = header.message

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// A timer that fires more than this late indicates that the agent is overloaded. The value is half
+/// If a timer is late by more than this, the agent considers itself overloaded. The value is half
 /// the default probe timeout.
 pub(super) const LATE: Duration = Duration::from_millis(250);
 

@@ -1,6 +1,11 @@
-//! The failure detector: SWIM as implemented by `foca`, extended with a probe of the next member by
-//! node id (`ring`), TCP checks of suspects (`suspicion`) and overload awareness (`health`).
-//! Announcements and leave intents are piggybacked on its datagrams.
+//! Detects failed members, using the `foca` crate's implementation of SWIM.
+//!
+//! Three submodules extend SWIM. `ring` has each agent also probe its successor in node id order.
+//! `suspicion` checks suspected members over TCP. `health` extends timeouts while this agent is
+//! overloaded.
+//!
+//! SWIM's datagrams also carry the messages in which members describe themselves or say that they
+//! are leaving.
 
 mod adapter;
 mod coordinates;
@@ -83,9 +88,11 @@ impl Detector {
         self.swim.receive(payload)
     }
 
-    /// Runs the timers that are due. Returns `true` if the caller should run the once-a-second
-    /// `tick` now, even if it is not due yet. That aligns the tick with foca's probe of a random
-    /// member, so an idle agent wakes once a second instead of twice.
+    /// Runs all expired timers.
+    ///
+    /// Returns `true` if the caller should call `tick` now, even if that is early. Both `tick` and
+    /// foca's random probe run once a second. Running them together lets an idle agent wake once a
+    /// second instead of twice.
     pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) -> bool {
         let mut has_probed = false;
         while let Some((at, due)) = self.timers.pop(now) {
@@ -105,9 +112,10 @@ impl Detector {
         has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
     }
 
-    /// Runs once a second, to probe the live member that follows this agent in node id order. If
-    /// the previous probe got no response, its target becomes a suspect. No probe is sent or
-    /// evaluated unless `is_probing` is set.
+    /// Pings this agent's successor, the next live member in node id order. Called once a second.
+    ///
+    /// If the previous ping went unanswered, first marks its target as suspect. Both steps are
+    /// skipped if `is_probing` is false.
     pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
         self.health.tick();
         let silent = std::mem::take(&mut self.ring).awaited();
@@ -125,8 +133,8 @@ impl Detector {
         }
     }
 
-    /// Passes membership updates to foca. Returns `false` if there was nothing to do: there are no
-    /// updates, and this agent has not just rejoined.
+    /// Passes membership updates to foca. Returns `true` if there were any updates, or if this
+    /// agent has just rejoined the cluster.
     pub(crate) fn feed(&mut self, updates: Vec<Member<Identity>>) -> bool {
         // If this agent has just rejoined, call `apply` below even without updates: foca needs that
         // call to resume probing.
@@ -142,8 +150,8 @@ impl Detector {
         true
     }
 
-    /// Finishes a state machine step: gossips if a round is due, sets foca's timers, and returns
-    /// the payloads to send.
+    /// Returns the payloads to send after an event has been handled. Also starts a gossip round if
+    /// one is due, and schedules the timers that foca requested.
     pub(crate) fn flush(
         &mut self,
         now: Instant,
@@ -203,8 +211,10 @@ impl Detector {
         }
     }
 
-    /// Handles a suspicion's timer. Closes the suspicion if it was refuted or confirmed. Otherwise
-    /// pings the suspect again, and returns a TCP check to run if one is due.
+    /// Re-examines a suspected member when its timer fires.
+    ///
+    /// The suspicion ends if the member has turned out to be alive or dead. Otherwise, pings the
+    /// member again. If a TCP check is due, returns that check for the caller to run.
     fn advance_suspicion(
         &mut self,
         now: Instant,
@@ -232,7 +242,7 @@ impl Detector {
         is_due.then_some(Call::CheckSuspect(suspect))
     }
 
-    /// Declares a suspect down, unless it has refuted the suspicion in the meantime.
+    /// Declares a suspected member failed, unless it has since shown that it is alive.
     fn declare_failed(&mut self, node_id: NodeId) {
         if let Some(Suspicion { member, .. }) = self.suspicions.remove(&node_id)
             && self.swim.member(node_id).as_ref() == Some(&member)

@@ -9,12 +9,13 @@ use tokio::time::Instant;
 /// datagrams.
 const SHORT: Duration = Duration::from_millis(20);
 
-/// The interval between gossip rounds after an update's first `QUICK_ROUNDS` rounds (memberlist's
-/// `GossipInterval`).
+/// The normal interval between gossip rounds (memberlist's `GossipInterval`). The first
+/// `QUICK_ROUNDS` rounds after a new update use `SHORT` instead.
 const LONG: Duration = Duration::from_millis(200);
 
-/// How many gossip rounds use the `SHORT` interval after a new update. Each round goes to three
-/// members, which forward the update immediately, so four rounds reach all of a small cluster.
+/// Number of gossip rounds that use the `SHORT` interval after a new update. Four rounds are enough
+/// to cover a small cluster: each round reaches three members, and they forward the update
+/// immediately.
 const QUICK_ROUNDS: u8 = 4;
 
 /// Decides when the next gossip round is due.

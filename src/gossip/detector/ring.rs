@@ -9,11 +9,11 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::List;
 use crate::types::NodeId;
 
-/// Minimum number of other live members for the ring probe to run. In a smaller cluster, random
-/// probes reach each member often enough.
+/// An agent pings its successor in node id order only if it knows at least this many other live
+/// members. In a smaller cluster, SWIM's random probes reach each member often enough.
 const OTHERS_MIN: usize = 3;
 
-/// Tracks this agent's ping to the next member by node id, until that member responds.
+/// Tracks an unanswered ping to this agent's successor, the next live member in node id order.
 #[derive(Debug, Default)]
 pub(super) struct RingProbe {
     awaited: Option<Identity>,
@@ -21,8 +21,8 @@ pub(super) struct RingProbe {
 }
 
 impl RingProbe {
-    /// Starts a probe of the next live member by node id. If it has not responded by `retry`, it is
-    /// pinged once more.
+    /// Starts probing the live member that follows this agent in node id order. `retry` is the time
+    /// at which to send a second ping if the member has not responded.
     pub(super) fn start(list: &List, retry: Instant) -> Self {
         let own = list.own().node_id;
         let after = list.alive_others().filter(|it| it.says.node_id > own);

@@ -1,8 +1,10 @@
-//! Suspicion: the time between an unanswered probe and the verdict that a member has failed.
+//! Decides whether a member that missed a probe has really failed. Until then, the member is a
+//! *suspect*.
 //!
-//! The suspect is sent pings that carry the suspicion, so that it can refute it as soon as one ping
-//! arrives. The suspect is also checked over TCP, because lost datagrams alone do not prove a
-//! failure. The result of that check determines how long the suspicion lasts.
+//! This agent pings the suspect repeatedly. Every ping says "you are suspected", so a live member
+//! can object as soon as any ping arrives. Lost datagrams alone do not prove a failure, so the
+//! agent also tries TCP. The TCP result determines how long the agent waits before declaring the
+//! member failed.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -19,8 +21,9 @@ use crate::gossip::identity::Identity;
 /// chance that all ten round trips fail is 1 in 4,000.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long after a refused TCP connection the suspect is declared failed. A live member whose TCP
-/// port is blocked gets two UDP pings in that time, and can refute the suspicion.
+/// How long to wait before declaring a suspected member failed, once it has refused a TCP
+/// connection. The member may be alive with only its TCP port blocked. This delay lets it answer
+/// either of two more UDP pings.
 const REFUSED_GRACE: Duration = Duration::from_millis(400);
 
 /// The result of checking a suspect over TCP.
@@ -38,7 +41,8 @@ pub(crate) enum Check {
 }
 
 impl Check {
-    /// Classifies the result of a TCP check, which is a member list exchange with the suspect.
+    /// Interprets the outcome of a TCP member list exchange that was made to test whether `suspect`
+    /// is alive.
     pub(crate) fn of(suspect: &Identity, ended: &Result<Partner, GossipError>) -> Self {
         match ended {
             Ok(Partner::Other(node_id)) if *node_id == suspect.node_id => Self::Answered,
@@ -92,14 +96,14 @@ impl Suspicion {
         }
     }
 
-    /// Restarts the timeout after this agent itself has stalled. The suspect's response may be
-    /// waiting unread in this agent's socket.
+    /// Restarts the suspicion timeout. Called when this agent itself has stalled, because the
+    /// suspected member may have sent a response that is still unread in the socket.
     pub(super) fn restart(&mut self, now: Instant, timeout: Duration) {
         (self.deadline, self.is_refused, self.next_check) = (now + timeout, false, Some(now));
     }
 
-    /// Whether the suspect has failed for certain: its TCP port is closed, and it did not prove
-    /// over UDP that it is alive before the deadline.
+    /// Returns whether the suspected member can be declared failed without another check. That is
+    /// the case if its TCP port is closed, and its deadline for responding over UDP has passed.
     pub(super) fn is_confirmed(&self, now: Instant) -> bool {
         self.is_refused && now >= self.deadline
     }

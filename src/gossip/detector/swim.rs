@@ -86,13 +86,14 @@ impl Swim {
         self.foca.updates_backlog() + self.foca.custom_broadcast_backlog()
     }
 
-    /// Contacts a failed member. If it is alive, it learns that it was declared down, and rejoins.
+    /// Contacts a member that was declared failed. If the member is actually alive, this makes it
+    /// notice that verdict and rejoin.
     pub(crate) fn reconnect(&mut self, member: Identity) {
         log(self.foca.announce(member, &mut self.output));
     }
 
-    /// Rejoins the cluster under a new identity, so that earlier broadcasts saying that this agent
-    /// has left no longer apply.
+    /// Rejoins the cluster under a new SWIM identity. Earlier gossip about this agent leaving
+    /// refers to the old identity, so it no longer has any effect.
     pub(crate) fn rejoin(&mut self) {
         if let Some(identity) = self.foca.identity().renew() {
             self.output.rejoined = Some(identity);
@@ -114,8 +115,8 @@ impl Swim {
         self.copy_states();
     }
 
-    /// Copies all member states to the table, including `Suspect`, for which foca sends no
-    /// notification.
+    /// Copies the state of every member from foca to the member table. This also picks up the
+    /// `Suspect` state, which foca does not report through notifications.
     pub(crate) fn copy_states(&self) {
         let mut table = self.table.lock();
         for member in self.foca.iter_membership_state() {
@@ -131,9 +132,11 @@ impl Swim {
         }
     }
 
-    /// Broadcasts a member's announcement and leave intent. The announcement is omitted if the
-    /// member is down, because agents that have already removed the member would add it back as
-    /// alive.
+    /// Gossips what this agent knows about a member: the member's description of itself, and any
+    /// notice that it is leaving.
+    ///
+    /// The description is skipped if the member is down. Otherwise, agents that have already
+    /// removed the member would add it back as alive.
     pub(crate) fn broadcast_member(&mut self, node_id: NodeId) {
         let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
             return;
@@ -162,8 +165,8 @@ impl Swim {
         self.phase = Phase::Leaving;
     }
 
-    /// Declares this agent down. The same datagrams repeat the leave intent, so that no member
-    /// mistakes the departure for a failure.
+    /// Completes a graceful leave by telling the cluster that this agent is down. The datagrams
+    /// also repeat that the agent chose to leave, so that no member mistakes this for a failure.
     pub(crate) fn finish_leave(&mut self) {
         self.begin_leave();
         log(self.foca.leave_cluster(&mut self.output));
@@ -173,13 +176,13 @@ impl Swim {
         self.phase = Phase::Left;
     }
 
-    /// foca's view of a member that is not down.
+    /// Returns foca's state for a member. Returns `None` if the member is unknown or down.
     pub(super) fn member(&self, node_id: NodeId) -> Option<Member<Identity>> {
         let mut members = self.foca.iter_members();
         members.find(|it| it.id().node_id == node_id).cloned()
     }
 
-    /// Sends a ping outside foca's probe cycle, with sequence number 0.
+    /// Sends an extra ping that foca did not schedule. All such pings use sequence number 0.
     pub(super) fn ping(&mut self, dst: Identity, update: Option<&Member<Identity>>) {
         let (src, table) = (*self.foca.identity(), self.table.lock());
         let header = Header {

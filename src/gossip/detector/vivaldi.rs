@@ -7,7 +7,8 @@ use rand::{RngExt, SeedableRng};
 
 use crate::gossip::wire::Position;
 
-/// The position before any measurement, with the largest error and the smallest height.
+/// The initial network coordinate. Nothing has been measured yet, so `error` starts at its maximum.
+/// `height` starts at its minimum.
 const ORIGIN: Position = Position {
     vec: [0.0; 8],
     error: 1.5,
@@ -46,7 +47,7 @@ impl Vivaldi {
     pub(super) fn update(&mut self, other: &Position, rtt: f64) {
         let (own, rtt) = (&mut self.own, rtt.max(EPSILON));
         let excess = rtt - distance(own, other);
-        // The less certain of the two agents moves further.
+        // Move further if our error estimate is large compared to the other agent's.
         let weight = GAIN * own.error / (own.error + other.error).max(EPSILON);
         own.error += weight * (excess.abs() / rtt - own.error);
         own.error = own.error.clamp(EPSILON, ORIGIN.error);
@@ -65,7 +66,8 @@ impl Vivaldi {
         }
         own.height = (own.height + step * heights).max(ORIGIN.height);
 
-        // The adjustment term absorbs the remaining error. Each of the two agents covers half.
+        // Track the remaining prediction error in `adjustment`. Take only half of it, because a
+        // prediction adds the adjustments of both agents.
         let rest = (rtt - distance(own, other)) / 2.0;
         own.adjustment += ADJUSTMENT_GAIN * (rest - own.adjustment);
         if !own.is_valid() {

@@ -12,9 +12,10 @@ use crate::gossip::machine::Machine;
 use crate::gossip::wire::DATAGRAM_BYTES_MAX;
 use crate::host::Datagrams;
 
-/// Maximum number of datagrams read before timers run. Datagrams take priority, so that on a busy
-/// host an ack waiting in the socket is handled before its timeout fires. The limit keeps a flood
-/// from starving the timers.
+/// Maximum number of datagrams to read in a row before running timers.
+///
+/// Reading comes first, so that a busy agent does not time out a probe whose ack is already in the
+/// socket. The limit keeps a flood of datagrams from starving the timers.
 const BURST: u32 = 64;
 
 /// The delay before retrying after a socket read error.

@@ -19,9 +19,10 @@ use crate::gossip::wire::{
 use crate::host::Stream;
 use crate::types::NodeId;
 
-/// Joins the agent at `addr` by exchanging member lists with it. Unlike [`exchange`], this never
-/// postpones merging the received list, because `addr` comes from an operator or from a join source
-/// such as `retry_join`.
+/// Joins the agent at `addr` by exchanging member lists with it.
+///
+/// The received list is merged immediately, whereas [`exchange`] may hold it back. There is no need
+/// to wait here, because `addr` was chosen by an operator or by a setting such as `retry_join`.
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
@@ -102,8 +103,8 @@ pub(super) async fn write(
     message: &Message,
 ) -> Result<(), StreamError> {
     let cluster = match message.list() {
-        // The header's cluster id must match the one in the member list. Take it from the list,
-        // because this agent may have joined a cluster since the list was built.
+        // Use the member list's cluster id in the header, because the two must match. This agent's
+        // current cluster id would differ if it joined a cluster after building the list.
         Some(list) => list.from.says.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };

@@ -1,8 +1,9 @@
 //! Cluster-wide keyring operations. The agent that receives the request contacts every live member
 //! over TCP.
 //!
-//! A change has two phases. The first reads all keyrings. The second applies the change, but only
-//! if it is valid for every keyring, so a key never becomes primary while a live member lacks it.
+//! A change takes two phases. First, the agent reads every member's keyring and checks that the
+//! change is valid for all of them. Only then does it apply the change. This keeps a key from
+//! becoming primary while a live member lacks that key.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;

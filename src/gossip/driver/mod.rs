@@ -1,7 +1,7 @@
 //! The sockets and tasks that drive the state machine.
 //!
-//! The machine is behind a lock that is held for one step and never across an `await`. Member lists
-//! are published under that lock, so readers see them in order.
+//! A mutex guards the gossip state machine. It is held while one event is handled, and never across
+//! an `await`. Updated member lists are published while it is held, so readers see them in order.
 
 mod bind;
 mod datagrams;
@@ -30,15 +30,16 @@ pub(crate) use datagrams::run_datagrams;
 pub(crate) use exchange::{exchange, join};
 pub(crate) use streams::{run_calls, run_listener};
 
-/// Maximum number of queued outgoing push/pulls. Any more are dropped, and the state machine
-/// requests them again later.
+/// Maximum number of outgoing member list exchanges that can be queued. If the queue is full, a
+/// request is dropped. The gossip state machine repeats the request later.
 pub(crate) const CALLS_MAX: usize = 64;
 
 /// The state machine, together with the socket and channels that carry its output.
 #[derive(Debug)]
 pub(crate) struct Driver {
     machine: Mutex<Machine>,
-    /// Held while the keys are changed and stored. Locked before `machine`.
+    /// The gossip encryption keys. This lock is held while they are changed and saved. If both
+    /// locks are needed, take `keyring` before `machine`.
     keyring: Mutex<Keyring>,
     tuning: Tuning,
     host: Arc<dyn Host>,
@@ -73,7 +74,8 @@ impl Driver {
         }
     }
 
-    /// Runs one step of the state machine and performs the resulting effects.
+    /// Calls `step` with the gossip state machine locked. Then performs the I/O that the state
+    /// machine requested, such as sending datagrams.
     pub(crate) fn step<T>(&self, step: impl FnOnce(&mut Machine, Instant) -> T) -> T {
         let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
         let before = machine.next_wake();

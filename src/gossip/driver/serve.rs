@@ -27,8 +27,9 @@ const HEADER_DEADLINE: Duration = Duration::from_secs(2);
 /// `TCPTimeout`).
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The limits for draining a connection after a key mismatch. Closing a connection with unread
-/// bytes would reset it, and the remote peer would not receive the error.
+/// Time and size limits for discarding a peer's request after an encryption key mismatch. The
+/// request has to be read, because closing a socket with unread data resets the connection. The
+/// peer would then miss the error response.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
 
@@ -86,19 +87,22 @@ async fn answer(
     write(driver, stream, (&encryption, Side::Listener), &answer).await
 }
 
-/// Connects back to a peer that uses a different primary key, to check that it can decrypt this
-/// agent's messages. A peer that cannot would repeatedly join, miss every probe and be marked
-/// failed.
+/// Checks that a peer can decrypt this agent's messages, by connecting back to the peer. This is
+/// needed if the peer encrypts with a different primary key. Without our key, the peer would join,
+/// miss every probe and be marked failed, over and over.
 async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
     let limit = driver.tuning.confirmation;
     let ended = exchange(driver, caller.gossip_addr, Some(caller.node_id), limit).await;
     !matches!(ended, Err(GossipError::KeyMismatch { .. }))
 }
 
-/// Tells a member that has moved from a duplicate of it (ADR 11). If `caller` has the node id of a
-/// live member at another address, that address is probed. If nothing listens there, the member has
-/// moved and is admitted immediately. If the member responds, the caller is running on a copy of
-/// its data directory and is refused.
+/// Decides whether `caller` is a known member that changed its address, or a clone of that member
+/// (ADR 11).
+///
+/// If a live member at another address has the same node id, this contacts the old address. If
+/// nothing listens there, the member has moved, and `caller` is admitted immediately. If the member
+/// still responds, `caller` must be running on a copy of the member's data directory, and is
+/// refused.
 async fn check_claim(driver: &Driver, caller: &Announcement) {
     let Some(holder) = driver.with_table(|table| table.claimed(caller)) else {
         return;
