@@ -136,7 +136,7 @@ fn configure(flags: Vec<String>) -> Result<Config, Failure> {
     Ok(config::load(&matches, check)?.config)
 }
 
-/// Prints the changes of each agent until all have a leader and see all four agents.
+/// Prints each agent's state changes until all know a leader and see all four agents.
 async fn watch_it_form(agents: &Agents, started: Instant) -> Result<(), Failure> {
     let mut shown: BTreeMap<&str, String> = BTreeMap::new();
     let mut tick = tokio::time::interval(Duration::from_millis(2));

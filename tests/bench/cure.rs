@@ -1,8 +1,8 @@
 //! Measures the time from the repair of a fault until every agent is ready.
 //!
-//! `cargo bench --bench cure` prints the median of three runs; `-- 5` makes five, and `-- --only
-//! port` runs only the rows with that word. Each fault lasts for a while before the repair, so that
-//! agents whose pauses grow with each attempt already have long ones.
+//! `cargo bench --bench cure` prints the median of three runs. `-- 5` runs five times, and
+//! `-- --only port` selects the rows that contain "port". Each fault is held for a while before the
+//! repair, so that the agents' retry backoff has time to grow.
 
 #![expect(
     clippy::unwrap_used,
@@ -29,9 +29,10 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use rows::{Row, Wish, until};
 use support::{Agent, Door, World};
 
-/// The least duration of each fault: as long as an agent may take to report it.
+/// The minimum duration of a fault. An agent may take this long to report it.
 const HOLD: Duration = Duration::from_secs(10);
-/// The time between two repairs. The tests run in parallel, and so do not slow each other down.
+/// The scenarios run in parallel. Repairs are staggered by this much so that they do not compete
+/// for CPU.
 const APART: Duration = Duration::from_secs(4);
 
 const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";

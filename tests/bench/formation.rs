@@ -1,8 +1,8 @@
 //! Measures how long a cluster takes to form and to recover, with real processes and default
 //! settings.
 //!
-//! `cargo bench --bench formation` prints the median of 20 runs for each row; `-- 5` makes 5, and
-//! `-- --only restarted` runs only the rows with that word.
+//! `cargo bench --bench formation` prints the median of 20 runs for each row. `-- 5` runs five
+//! times, and `-- --only restarted` selects the rows that contain "restarted".
 
 #![expect(
     clippy::unwrap_used,
@@ -30,7 +30,7 @@ use futures_util::future::{LocalBoxFuture, join};
 use rows::{Row, Wish, until};
 use support::{Agent, World};
 
-/// One run of a row, in seconds.
+/// Runs a scenario once and returns the measured time in seconds.
 type Run = fn() -> LocalBoxFuture<'static, f64>;
 
 #[tokio::main(flavor = "current_thread")]

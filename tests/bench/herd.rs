@@ -35,7 +35,7 @@ use support::{Agent, World};
 const CLIENTS: u8 = 200;
 /// The number of the first client.
 const FIRST: u8 = 11;
-/// The command through which the servers are started: `Nice=` in `config/quorate-server.service`.
+/// The command prefix that gives servers the `Nice=` priority of `config/quorate-server.service`.
 const NICE: &str = "nice -n -10";
 /// Pause between two reads.
 const READ_EVERY: Duration = Duration::from_millis(10);
@@ -135,8 +135,8 @@ async fn start_all(world: &World, server: &Agent) -> (Vec<Agent>, f64) {
     (clients, took)
 }
 
-/// Reads a key through one server after another until it is stopped. It has its own thread, because
-/// the main one is busy with starting the clients.
+/// Reads a key from the servers round-robin until `end` is set. Runs on its own thread because the
+/// main thread is busy starting clients.
 fn spawn_reader(world: &World, end: &Arc<AtomicBool>) -> JoinHandle<Reads> {
     let urls = [1, 2, 3].map(|n| format!("http://{}:8500/v1/kv/herd", world.addr(n)));
     let end = Arc::clone(end);

@@ -33,13 +33,13 @@ use rows::{Row, Wish, until, until_every};
 use support::{Agent, OURS, World};
 use waits::{ALIVE, LOOK_EVERY, longest_wait, name_of, seen_failed, write_through};
 
-/// The number of clients, without the one that starts alone.
+/// The number of clients, excluding the one whose join is timed separately.
 const CLIENTS: u8 = 50;
-/// The number of the first of them.
+/// The agent number of the first of these clients.
 const FIRST: u8 = 11;
-/// One of so many agents is paused.
+/// The pause scenario suspends one in this many agents.
 const PAUSED_OF: usize = 3;
-/// How long the idle agents are measured. One tick of the CPU clock is then 0.17 ms/s.
+/// How long idle CPU usage is measured. One minute gives a resolution of 0.17 ms/s.
 const IDLE: Duration = Duration::from_mins(1);
 
 #[tokio::main(flavor = "current_thread")]
@@ -56,8 +56,8 @@ async fn main() {
             let mut row = rows.iter_mut();
             let living = life.live(|value| row.next().unwrap().add(at, value));
             let lived = AssertUnwindSafe(living).catch_unwind().await;
-            // The other program may never reach the expected state. Its results until then are
-            // used, and the text of the panic says what it did not reach.
+            // Only our own program's failure is fatal. If the comparison program times out, keep
+            // its partial results; the panic message names the failed step.
             if let (Err(panic), 0) = (lived, at) {
                 resume_unwind(panic);
             }
@@ -125,7 +125,7 @@ fn cpu_time(agent: &Agent) -> Duration {
         .sum()
 }
 
-/// One cluster, from its start to its end.
+/// The cluster used throughout one benchmark run.
 struct Life {
     world: World,
     servers: Vec<Agent>,
@@ -146,7 +146,7 @@ impl Life {
         }
     }
 
-    /// Runs all steps, and reports the value of each row in their order.
+    /// Runs all steps and passes each measurement to `tell`, in row order.
     async fn live(&mut self, mut tell: impl FnMut(f64)) {
         write_through(&self.servers, Instant::now()).await;
         tell(self.start([FIRST - 1]).await);
@@ -183,7 +183,7 @@ impl Life {
         .await
     }
 
-    /// Milliseconds of CPU per second without requests: of the busiest server, and of the client.
+    /// Idle CPU usage in ms/s, as (busiest server, client).
     async fn idle(&self) -> (f64, f64) {
         let before: Vec<Duration> = self.agents().map(cpu_time).collect();
         tokio::time::sleep(IDLE).await;
@@ -205,7 +205,7 @@ impl Life {
     /// The time until every agent sees all others alive.
     async fn all_alive(&self, since: Instant) -> f64 {
         let all = self.agents().count();
-        // The state of an agent does not change again, so they can be checked one after another.
+        // An agent that sees all members alive keeps doing so, so checking sequentially is enough.
         for agent in self.agents() {
             let is_so = || async { agent.members(ALIVE).await.len() == all };
             until_every(LOOK_EVERY, "all alive", since, is_so).await;

@@ -3,22 +3,22 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-/// Pause between two checks of a measured condition: a hundredth of the shortest target.
+/// The polling interval: 1% of the shortest target time.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
 
-/// After this time, a measurement fails.
+/// The timeout for one measurement.
 const HOPELESS: Duration = Duration::from_mins(2);
 
-/// The options of the command line.
+/// Command-line options.
 #[derive(Debug)]
 pub(crate) struct Wish {
     /// The number of runs.
     pub(crate) runs: usize,
-    /// The program of `--beside`, which is measured in its own column.
+    /// `--beside`: a program to compare against, shown in its own column.
     pub(crate) beside: Option<String>,
-    /// The flag of `--with`, which only that program gets.
+    /// `--with`: an extra flag for the comparison program.
     pub(crate) with: Option<String>,
-    /// The word of `--only`. Rows without it are left out.
+    /// `--only`: run only the rows whose name contains this word.
     only: Option<String>,
 }
 
@@ -97,7 +97,7 @@ impl Row {
         )
     }
 
-    /// The median, and the least and the most if there are several values.
+    /// Formats the median, plus the minimum and maximum if there are several values.
     fn cell(&self, values: &[f64]) -> String {
         let mut sorted = values.to_vec();
         sorted.sort_by(f64::total_cmp);
@@ -137,7 +137,7 @@ pub(crate) fn median(values: &[f64]) -> f64 {
     quantile(values, 0.5)
 }
 
-/// The value below which this share of the values lies; zero for an empty list.
+/// The given quantile of the values; zero for an empty list.
 #[expect(
     clippy::as_conversions,
     clippy::cast_possible_truncation,
@@ -161,7 +161,7 @@ where
     until_every(LOOK_EVERY, what, since, ask).await
 }
 
-/// Like [`until`], with another pause, for checks that would slow down what is measured.
+/// Like [`until`], with a custom polling interval for checks costly enough to skew the measurement.
 pub(crate) async fn until_every<F>(
     pause: Duration,
     what: &str,

@@ -12,7 +12,7 @@ use crate::support::Agent;
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Pause of a writer after a failed write.
 const RETRY_EVERY: Duration = Duration::from_millis(1);
-/// The status code of a living member.
+/// The status code of a live member.
 pub(crate) const ALIVE: u64 = 1;
 
 /// The time until no agent lists any of these as alive. (Consul's leader removes a failed server at

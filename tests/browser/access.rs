@@ -181,7 +181,7 @@ async fn on_a_narrow_screen_only_tables_scroll_sideways() {
     let tab = browser.tab().await;
     let long = "a-long-name-without-any-place-to-break-it-anywhere-else";
     tab.make_up(move |asked| cluster(asked, long)).await;
-    // Zooming 1,280 pixels to 400 % gives the same width.
+    // A width of 320 pixels is equivalent to a 1,280-pixel window at 400% zoom.
     let size = json!({"width": 320, "height": 640, "deviceScaleFactor": 1, "mobile": false});
     tab.call("Emulation.setDeviceMetricsOverride", size).await;
     for path in pages(long) {

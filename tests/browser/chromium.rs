@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use crate::eventually::PATIENCE;
 use crate::tab::Tab;
 
-/// Flags that keep Chromium from sending requests to other hosts than the test's agents.
+/// Flags that keep Chromium from contacting any host except the test's agents.
 const FLAGS: [&str; 9] = [
     "--headless",
     "--disable-gpu",
@@ -131,7 +131,7 @@ impl Wire {
     }
 }
 
-/// Passes on the browser's messages until it ends.
+/// Dispatches the browser's messages until it exits.
 async fn listen(from: ChildStdout, wire: Arc<Wire>) {
     let mut from = BufReader::new(from);
     let mut message = Vec::new();

@@ -1,5 +1,5 @@
-//! The editor for keys: it never overwrites changes of others, and changes no byte of a value by
-//! itself.
+//! The key editor: it never silently overwrites a concurrent change, and preserves values byte for
+//! byte.
 
 use serde_json::Value;
 
@@ -34,7 +34,8 @@ async fn what_somebody_wrote_meanwhile_is_shown_and_not_overwritten() {
         "mine"
     );
     assert_eq!(entry(&agent, "a").await.1, b"theirs");
-    // Overwriting is possible only after both values were shown, and only for the shown one.
+    // The user can only overwrite the conflicting value that was shown. Another concurrent write
+    // causes a new conflict.
     agent.put("a", b"theirs again").await;
     tab.click("Replace theirs with yours").await;
     tab.until("document.querySelector('pre').innerText === 'theirs again'")

@@ -1,5 +1,4 @@
-//! Requests from other web pages and from browsers without scripts, and the page while it is
-//! switched off.
+//! Cross-origin requests, browsers without JavaScript, and agents with the UI disabled.
 
 use serde_json::json;
 
@@ -35,7 +34,8 @@ async fn a_foreign_page_cannot_hand_leadership_on() {
         })
         .await;
     }
-    // Other programs may send this request. It fails because there is no other server.
+    // Non-browser clients may send this request. It only fails because there is no server to
+    // transfer to.
     let (status, _) = agent
         .ask("POST /v1/operator/raft/transfer-leader", b"")
         .await;

@@ -1,5 +1,4 @@
-//! Addresses: the links of Consul's page work, and each shows its object, even behind a proxy with
-//! a path prefix.
+//! URLs of Consul's UI open the matching view, even behind a proxy with a path prefix.
 
 use serde_json::Value;
 
@@ -9,7 +8,7 @@ use crate::proxy::Proxy;
 use crate::tab::Tab;
 use crate::world::World;
 
-/// A path below the page, and the expected heading.
+/// Paths relative to the UI root, with their expected headings.
 const LINKS: &[(&str, &str)] = &[
     ("", "This agent"),
     ("settings", "Settings"),

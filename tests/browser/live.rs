@@ -110,7 +110,7 @@ async fn a_source_that_fails_tells_its_error_in_full_and_counts_down_to_its_next
         }).observe(document.body, { childList: true, characterData: true, subtree: true }); 1",
     )
     .await;
-    // Wait until an attempt after a pause of some seconds is over.
+    // Wait for a retry whose backoff lasted several seconds.
     let last = tab
         .until("(() => { const all = Object.values(last); const ended = all.slice(0, -1).filter((own) => Math.max(...own) > 2); return ended[0]; })()")
         .await;

@@ -51,8 +51,7 @@ impl Made {
     }
 }
 
-/// The answer of `agent/why`, with its hash. Like the agent, it holds the request if the hash is
-/// the same.
+/// A mock `agent/why` response. Like the agent, it blocks if the request carries the current hash.
 pub(crate) fn why(asked: &Asked, why: &Value, hold: Duration) -> Made {
     let hash = why["Code"].as_str().unwrap();
     let is_known = asked.query.starts_with(&format!("hash={hash}&"));
@@ -141,7 +140,7 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
     }))
 }
 
-/// An agent that does not serve, and whose report contains `word` wherever possible.
+/// The `agent/why` report of an agent that is not ready, with `word` wherever it can appear.
 fn waiting(word: &str) -> Value {
     json!({
         "Code": "waiting-for-servers", "Line": word, "Meaning": "fewer servers are here",

@@ -1,7 +1,7 @@
 //! Tests of the web page in a real Chromium, which is controlled through its debugging pipe.
 //!
-//! Most tests use real agents. For large numbers, difficult texts and rare states, the page's
-//! requests are answered by the test. Chromium is searched on the path, or named by `CHROMIUM`.
+//! Most tests use real agents. API responses are mocked for large data sets, unusual strings and
+//! rare states. Set `CHROMIUM` to choose the browser; otherwise it is looked up in `PATH`.
 
 #![expect(
     clippy::unwrap_used,

@@ -42,8 +42,7 @@ async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth(
     let took = times[1];
     println!("1,000 nodes: drawn {took:.0} ms after the answer");
     assert!(took < 1_000.0, "{took}");
-    // The quickest of several attempts: another program may have used the processor during the
-    // others.
+    // Take the fastest of several attempts, to filter out CPU contention.
     let stroke = tab
         .run(
             "(async () => { const field = document.querySelector('input[type=search]'); const times = [];
@@ -132,7 +131,8 @@ async fn of_a_hundred_thousand_keys_a_thousand_are_shown_and_typing_asks_the_ser
     );
 }
 
-/// Nodes whose version and states change with each answer, and an agent whose reason changes.
+/// Mocks a changing cluster: node versions and states differ in every response, and the agent's
+/// reason code changes too.
 fn changing(asked: &Asked, answers: &AtomicUsize, faster: u32) -> Option<Made> {
     match asked.path.as_str() {
         "agent/why" => {
@@ -176,7 +176,8 @@ async fn twenty_changes_move_nothing_under_the_readers_hand() {
     tab.until("document.querySelectorAll('tbody tr').length > 199")
         .await;
     tab.enter("input[type=search]", "node").await;
-    // Not `scrollY`: the browser changes that to keep the rows in place when a line above them wraps.
+    // Track a row's position rather than `scrollY`, which the browser adjusts when a line above the
+    // rows wraps.
     tab.run("window.rowTop = () => Math.round(document.querySelectorAll('tbody tr')[30].getBoundingClientRect().top); 1").await;
     let version = "Number(document.querySelector('tbody tr').cells[4].innerText.slice(2))";
     for (act, state) in [
@@ -204,7 +205,7 @@ async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
     const FASTER: u32 = 200;
     const NEXT_UPDATE: &str = "new Promise((done) => new MutationObserver((_, observer) => { observer.disconnect(); done(1); })
         .observe(document.querySelector('tbody'), { subtree: true, characterData: true }))";
-    // Compiled code counts as heap, and grows for as long as the engine optimises.
+    // Disable the JIT: compiled code counts towards the heap and would look like a leak.
     let (world, browser) = (World::new(), Browser::with(&["--js-flags=--jitless"]));
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -229,8 +230,9 @@ async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
     let mut held = [f64::MAX; 2];
     for (least, minutes) in held.iter_mut().zip([10, 60]) {
         pass(minutes).await;
-        // A response in flight inflates some samples, whereas a leak inflates all. The samples do
-        // not wait for updates, or each could meet the same phase of a request.
+        // Take the minimum: an in-flight response inflates some samples, but a leak inflates all.
+        // Sample independently of page updates, to avoid always hitting the same phase of a
+        // request.
         for _ in 0..100 {
             *least = least.min(heap().await);
         }

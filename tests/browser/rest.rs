@@ -1,4 +1,4 @@
-//! How few requests an open page sends.
+//! Limits on the number of requests that an idle page sends.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -52,7 +52,7 @@ async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
         "dc1/services",
         "dc1/kv/web/edit",
     ] {
-        // Ends the requests of the page before.
+        // Cancel the previous page's requests.
         tab.open("about:blank").await;
         tab.until("location.href === 'about:blank'").await;
         tab.forget();
@@ -60,11 +60,11 @@ async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
         tab.shows("ready").await;
         passes(&tab, Duration::from_secs(1)).await;
         let first = tab.seen().requests;
-        // On a busy machine some have been repeated by now.
+        // Deduplicate, because on a busy machine some requests have already been repeated.
         let first = first.iter().filter(|line| !line.contains("data:"));
         let first: BTreeSet<_> = first.map(|line| line.split('?').next()).collect();
-        // The document, two requests about the agent, three about the servers, and one for their
-        // reasons.
+        // One request for the document, two for the agent, three for the servers, and one for the
+        // servers' reason codes.
         assert!(first.len() <= 7, "{path}: {:?}", tab.seen().requests);
         tab.forget();
         passes(&tab, Duration::from_mins(1)).await;
@@ -93,7 +93,7 @@ async fn eight_tabs_that_are_open_at_once_all_load() {
     let mut tabs = Vec::new();
     for _ in 0..8 {
         let tab = browser.tab().await;
-        // As in eight windows: a hidden tab would ask nothing.
+        // Emulate focus in all eight tabs, because a hidden tab sends no requests.
         tab.call(
             "Emulation.setFocusEmulationEnabled",
             json!({"enabled": true}),

@@ -10,7 +10,7 @@ use crate::chromium::Wire;
 use crate::eventually::eventually;
 use crate::made_up::{Asked, Made};
 
-/// Answers a request instead of the agent; with `None`, the agent answers.
+/// Mocks an API response. Returning `None` passes the request on to the agent.
 type MadeUp = Arc<dyn Fn(&Asked) -> Option<Made> + Send + Sync>;
 
 /// One tab of a browser.
@@ -30,10 +30,10 @@ pub(crate) struct Seen {
     pub(crate) statuses: Vec<(u64, String)>,
     /// Errors in the console, from scripts or from the security policy.
     pub(crate) errors: Vec<String>,
-    /// Dialogs of the page, including the question before leaving it. By default, they are answered
-    /// with no.
+    /// Dialogs that the page opened, including `beforeunload` prompts. They are dismissed by
+    /// default.
     pub(crate) dialogs: Vec<String>,
-    /// Whether dialogs are answered with yes.
+    /// Whether to accept dialogs.
     pub(crate) says_yes: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Texts of users are always shown as text, and no page violates its security policy.
+//! User input is always rendered as text, and no page violates its Content Security Policy.
 
 use serde_json::Value;
 

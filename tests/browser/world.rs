@@ -13,7 +13,7 @@ use crate::eventually::eventually;
 /// The addresses and folders of one test.
 pub(crate) struct World {
     net: [u8; 2],
-    /// Bound while the addresses are in use.
+    /// Reserves the address range for as long as it stays bound.
     _taken: UdpSocket,
     dir: TempDir,
 }
@@ -30,7 +30,7 @@ impl World {
         let begin = std::process::id();
         let free = |n: u32| {
             let [.., a, b] = (begin + n).to_be_bytes();
-            // Other tests use higher numbers.
+            // Keep the second octet below the range that other test suites use.
             let net = [20 + a % 70, b];
             let last = SocketAddr::from(([127, net[0], net[1], 254], 8399));
             Some((net, UdpSocket::bind(last).ok()?))
@@ -69,7 +69,7 @@ impl World {
         Agent { addr, flags, child }
     }
 
-    /// A single server that is a cluster and is ready.
+    /// Starts a single-server cluster and waits until it is ready.
     pub(crate) async fn alone(&self) -> Agent {
         let agent = self.agent(1, &["-server", "-bootstrap-expect=1"]);
         agent.ready().await;

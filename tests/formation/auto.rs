@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 
 use crate::support::{World, eventually};
 
-/// Metadata service and API as one machine sees them: the first reply whose text is in the URL or
-/// the body of a request, or else 404.
+/// A mock of one machine's metadata service and cloud API, as (pattern, response) pairs. The first
+/// pattern found in a request's URL or body wins; no match gives 404.
 #[derive(Debug, Default)]
 struct Cloud(Vec<(&'static str, String)>);
 
@@ -59,7 +59,7 @@ impl Http for Cloud {
     }
 }
 
-/// Starts three servers, each on the machine with its number, and waits for their cluster.
+/// Starts server `n` on `machine(n)` for three servers, and waits for them to form a cluster.
 async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
     let world = World::new();
     let query = quorate_providers::Query::parse(join).unwrap();
@@ -96,7 +96,7 @@ async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
     }
 }
 
-/// A list with an entry for each of the first machines.
+/// A JSON array with one entry for each machine from 1 to `count`.
 fn each(count: u8, entry: impl Fn(u8) -> Value) -> Value {
     (1..=count).map(entry).collect()
 }
@@ -118,7 +118,7 @@ async fn an_auto_scaling_group_of_aws_forms_a_cluster() {
              </item></reservationSet></DescribeInstancesResponse>",
             items.concat()
         );
-        // The metadata have no tags, as by default.
+        // EC2 does not expose tags in instance metadata by default.
         Cloud::default()
             .with("/latest/api/token", "t0k")
             .with("/meta-data/instance-id", format!("i-{own}"))

@@ -1,6 +1,6 @@
-//! Join sources that hang, refuse, throttle, fail or return nonsense. They must not delay an agent
-//! that finds others through another source, and each is reported with its own error. The
-//! providers' test `fleet` checks that 200 agents spare such an API.
+//! Join sources that hang, refuse, throttle, fail or return garbage. They must not delay a join
+//! through another source, and each must report its own error. The providers' `fleet` test checks
+//! that 200 agents do not overload such an API.
 
 use serde_json::Value;
 use tokio::net::TcpListener;
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::support::ec2::{Fault, Instance, StandIn};
 use crate::support::{Agent, World, eventually, quorate};
 
-/// The time limit for joining. An idle machine must do it in half of this; this one may be busy.
+/// The join deadline: 3 s on an idle machine, doubled to allow for load.
 const BOUND: std::time::Duration = std::time::Duration::from_secs(3 * 2);
 
 fn aws(endpoint: &str) -> String {
@@ -19,7 +19,7 @@ fn aws(endpoint: &str) -> String {
     )
 }
 
-/// A simulated cloud API that gives only this kind of bad answer.
+/// A simulated cloud API that fails every request with `fault`.
 async fn broken(fault: Fault) -> StandIn {
     let cloud = StandIn::start(Vec::new()).await.unwrap();
     cloud.fail(usize::MAX, fault);

@@ -43,8 +43,8 @@ async fn an_address_that_another_cluster_reuses_merges_nothing() {
     for seal in [Seal::Plain, Seal::SameKey, Seal::OwnKeys] {
         let mut pair = Pair::form(seal).await;
         let (x, y) = (pair.ids('x').await, pair.ids('y').await);
-        // Agents of y take the addresses of dead agents of x: client and server of the same kind,
-        // or exchanged.
+        // Agents of cluster y reuse the addresses of dead agents of cluster x. With a shared gossip
+        // key each address keeps its role; otherwise client and server are swapped.
         let (client_at, server_at) = match seal {
             Seal::SameKey => (2, 3),
             Seal::Plain | Seal::OwnKeys => (3, 2),
@@ -106,13 +106,13 @@ async fn a_server_that_moves_to_another_cluster_with_its_directory_stays_out() {
         pair.kill("x2").await;
         let before = pair.agent("y1").stat("raft", "term").await;
         let watch = pair.watch();
-        // It keeps its data directory and its address, but its join list names only y.
+        // x2 keeps its data directory and address, but its join list names only cluster y.
         let mut flags = pair.flags("x2", 2, &pair.world.list([11, 12]), true);
         flags.retain(|flag| !flag.starts_with("-encrypt"));
         flags.extend(pair.key_of("y").map(|key| format!("-encrypt={key}")));
         let moved = Agent::start(pair.world.addr(2), flags);
         if matches!(seal, Seal::OwnKeys) {
-            // It has the key of y now, so only its cluster id keeps it out.
+            // x2 now has y's gossip key, so only its cluster id keeps it out.
             refused(pair.agent("y1"), Seal::SameKey).await;
         } else {
             refused(pair.agent("y1"), seal).await;
@@ -157,7 +157,7 @@ async fn an_empty_agent_whose_list_leads_to_two_clusters_joins_neither() {
         assert_eq!(torn.stat("quorate", "founding").await, "ambiguous-cluster");
         pair.agents.pop();
         assert_eq!(pair.facts().await, before);
-        // The advice helps: one cluster in the join list, and an empty data directory.
+        // Following the advice must work: list only one cluster, and empty the data directory.
         let told = torn.get_json("/v1/agent/why").await;
         let advice = told["Advice"].as_str().unwrap();
         assert!(

@@ -33,7 +33,7 @@ async fn run(agent: &Agent, line: &str) -> Result<String, String> {
     }
 }
 
-/// Starts `lock` with a shell that waits for a child of its own, and returns once that runs.
+/// Runs `lock` on a shell that spawns a child process. Returns once the child is running.
 async fn hold(agent: &Agent, limit: &str) -> Child {
     let mut holder = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .args(["lock", limit, "-pass-stdin", "job", "(printf x; cat); true"])
@@ -49,7 +49,7 @@ async fn hold(agent: &Agent, limit: &str) -> Child {
     holder
 }
 
-/// The exit code of a holder, once all processes that share its output have ended.
+/// The lock holder's exit code, once all processes that share its output have exited.
 async fn ended(mut holder: Child) -> Option<i32> {
     let _kept_open = holder.stdin.take();
     let output = timeout(PATIENCE, holder.wait_with_output()).await;

@@ -17,8 +17,8 @@ async fn leaderless(server: &Agent) {
     .await;
 }
 
-/// Waits until a blank server reports that it creates no cluster because of this one, and that it
-/// cannot join because the named servers do not answer.
+/// Waits until a new server reports that it will not bootstrap because `cluster` exists, and that
+/// it cannot join because the `silent` servers do not answer.
 async fn waits_for(newcomer: &Agent, cluster: &Cluster, silent: &str) {
     let told = format!("do not answer: {silent}\"");
     let line = newcomer.logged(&told).await;
@@ -187,7 +187,7 @@ async fn an_old_server_that_returns_to_a_new_cluster_is_refused_and_both_keep_al
     }
     assert_eq!(returned.leader().await, "");
     vote(&new.iter().collect::<Vec<_>>()).await;
-    // With another old server it has a majority, and is the old cluster again, beside the new one.
+    // A second old server restores the old cluster's quorum. Both clusters now run side by side.
     old[0].restart();
     for (cluster, agents) in [(&first, &[&old[0], &returned][..]), (&second, &[&new[0]])] {
         for agent in agents {
@@ -203,7 +203,7 @@ async fn an_old_server_that_returns_to_a_new_cluster_is_refused_and_both_keep_al
     }
 }
 
-/// Waits until a server has another leader than this one.
+/// Waits until a server follows a leader other than `leader`.
 async fn follows_another(server: &Agent, leader: &str) {
     eventually(&format!("{} follows another", server.addr()), || async {
         let now = server.leader().await;
@@ -221,7 +221,7 @@ async fn a_leader_that_is_stopped_and_goes_on_follows_the_new_one() {
     let stopped = servers.iter().find(leads).unwrap();
     let others: Vec<&Agent> = servers.iter().filter(|server| !leads(server)).collect();
     stopped.signal("STOP").await;
-    // A write through the paused server would wait for its answer.
+    // Wait for a new leader first: a write forwarded to the paused server would hang.
     for other in &others {
         follows_another(other, &leader).await;
     }
@@ -231,7 +231,7 @@ async fn a_leader_that_is_stopped_and_goes_on_follows_the_new_one() {
             .await;
     }
     stopped.signal("CONT").await;
-    // After it resumes, it never returns a state without the writes that were made meanwhile.
+    // The resumed server must not serve reads that miss the writes made while it was paused.
     let seen = stopped.read("while/stopped").await;
     assert_eq!(seen, (200, others[1].addr().to_string()));
     follows_another(stopped, &leader).await;

@@ -19,7 +19,7 @@ use crate::support::{Output, quorate};
 const TWO: &str = r#"[{"address": "10.0.0.2", "id": "i-2", "zone": "eu-1", "tags": {"role": "server"}},
     {"address": "10.0.0.1", "port": 8301, "id": "i-1"}, {"address": "fd00::1", "id": "i-6"}]"#;
 
-/// The same, and one with an invalid address.
+/// Like `TWO`, but including a server with an invalid address.
 const WRONG: &str = r#"[{"address": "10.0.0.2", "id": "i-2", "zone": "eu-1", "tags": {"role": "server"}},
     {"address": "10.0.0.1", "port": 8301, "id": "i-1"}, {"address": "fd00::1", "id": "i-6"},
     {"address": "0.0.0.0", "id": "i-0"}]"#;

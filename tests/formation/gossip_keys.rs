@@ -11,7 +11,7 @@ use crate::support::{Agent, STEADY, World, Writer, eventually, quorate};
 const OLD: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const NEW: &str = "ZmVkY2JhOTg3NjU0MzIxMA==";
 
-/// The configuration after each round: the key that encrypts, and the accepted ones.
+/// The steps of a key rotation, as (primary key, other accepted keys).
 const ROUNDS: [(&str, &[&str]); 3] = [(OLD, &[NEW]), (NEW, &[OLD]), (NEW, &[])];
 
 /// Writes the configuration file of the n-th agent, and returns its flag.
@@ -59,7 +59,7 @@ async fn fingerprint(agent: &Agent, begin: &str) -> String {
     found.next().unwrap().0.clone()
 }
 
-/// Waits until an agent reports that it received a message of another one with an old key.
+/// Waits until `agent` reports a message from `from` that was encrypted with `key`.
 async fn hears(agent: &Agent, key: &str, from: &Agent) {
     let end = format!("s ago from {}", from.addr());
     eventually(&format!("{} opens with {key}", agent.addr()), || async {
@@ -174,7 +174,8 @@ async fn a_server_that_was_down_in_a_change_of_the_key_returns_while_its_key_is_
         set(&world, n, ROUNDS[1]);
         reload(agent).await;
     }
-    // It still encrypts with the old key, and the others report that before the key is removed.
+    // The third server still encrypts with the old key. The others must report that before the key
+    // is removed.
     third.restart();
     says(&third, "ready").await;
     for agent in [&first, &second, &third] {
@@ -189,7 +190,8 @@ async fn a_server_that_was_down_in_a_change_of_the_key_returns_while_its_key_is_
     }
     third.restart();
     says(&third, "gossip-key-mismatch").await;
-    // If a datagram of the others arrives before the join fails, the first reason names no key.
+    // Poll, because the first report omits the key if a peer's datagram arrives before the join
+    // fails.
     eventually("the reason names the key", || async {
         let why = third.get_json("/v1/agent/why").await;
         why["Line"]

@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 
 use crate::support::{Agent, STEADY, World, eventually};
 
-/// How many start at once. More of them, in a build without optimisation, would leave a server too
-/// little processor time for its heartbeats.
+/// The number of clients started at once. In a debug build, more would starve the servers of CPU
+/// and delay heartbeats.
 const CLIENTS: u8 = 24;
 /// The number of the first client.
 const FIRST: u8 = 11;

@@ -19,8 +19,8 @@ fn closed(crowd: &[TcpStream]) -> usize {
     crowd.iter().filter(is_closed).count()
 }
 
-/// How much the memory of the process may grow, in KiB. Chosen: somewhat more than sixty-four
-/// buffers for streams, and a hundredth of a single announced gigabyte.
+/// The allowed memory growth, in KiB. It leaves room for 64 stream buffers, but is far below the
+/// gigabyte that a bogus length prefix may announce.
 const GROWTH_KIB_MAX: u64 = 16 << 10;
 
 /// Connects, sends these bytes, and returns everything until the agent closes the connection.
@@ -177,7 +177,7 @@ async fn a_crowd_that_says_nothing_leaves_a_server_the_descriptors_that_it_needs
             let to = SocketAddr::from((agent.addr(), port));
             crowd.push(TcpStream::connect(to).await.unwrap());
         }
-        // One of the port's connections is the one through which the test writes.
+        // The test's own connection for writes also counts towards the port's limit.
         eventually("what is above the bound is closed", || async {
             (closed(&crowd) >= 190 - 80).then_some(())
         })

@@ -82,7 +82,8 @@ async fn a_copy_of_a_live_servers_directory_is_refused_with_its_address_and_a_th
         servers[1].stat("raft", "term").await,
     );
     let (first, copied) = (world.addr(1).to_string(), world.addr(9).to_string());
-    // It knows only the third agent. Its node name does not matter.
+    // The copy joins through a server other than the original. It must be refused under any node
+    // name.
     for name in ["n1", "n9"] {
         let mut copy = start_copy(&world, 9, name, &[2], &["-server"]);
         assert_eq!(copy.ended().await, Some(1));
@@ -121,7 +122,7 @@ async fn a_copy_of_a_leader_takes_neither_its_place_nor_its_votes() {
     for server in &servers {
         server.led().await;
     }
-    // The copied agent should be the leader.
+    // Make n1, whose data is copied, the leader.
     let own = format!("{}:8300", world.addr(1));
     while servers[0].led().await != own {
         let leader = servers[0].led().await;
@@ -262,8 +263,8 @@ async fn a_name_that_lives_is_refused_on_both_sides_and_given_away_when_its_hold
     }
     let mut second = named(&world, 9, "n3", &[1], &["-server"]);
     waits_for(&second, "name-conflict").await;
-    // It knows only the first agent. The agent that has the name still hears of the conflict, and
-    // logs it once.
+    // The duplicate joins through the first server only. The name's owner must still learn of the
+    // conflict and log it once.
     let both = [world.addr(3), world.addr(9)].map(|addr| addr.to_string());
     let ids = [servers[2].node_id().await, second.node_id().await];
     for agent in [&servers[0], &servers[2], &second] {
@@ -282,8 +283,8 @@ async fn a_name_that_lives_is_refused_on_both_sides_and_given_away_when_its_hold
     );
     let third = named(&world, 4, "n4", &[1], &[]);
     third.sees(4).await;
-    // After the agent with the name has failed, another agent gets the name at once, even with a
-    // new node id.
+    // Once a name's owner has failed, another agent can take the name immediately, even with a new
+    // node id.
     second.kill().await;
     servers[2].kill().await;
     eventually("the holder has failed", || async {

@@ -3,7 +3,7 @@
 use crate::support::{Agent, World, quorate};
 
 const OLD: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
-/// A key of 24 bytes, which has to be listed as it was given.
+/// A 24-byte key, which must be listed unchanged.
 const NEW: &str = "MDEyMzQ1Njc4OWFiY2RlZmdoaWprbG1u";
 const THIRD: &str = "ZmVkY2JhOTg3NjU0MzIxMA==";
 

@@ -88,7 +88,7 @@ pub(super) async fn are_back(
         })
         .await;
     }
-    // The leader updates the addresses one by one, and this server follows the leader.
+    // Poll, because the leader updates the addresses one at a time and this server may lag behind.
     eventually("the raft configuration has the new addresses", || async {
         let configuration = servers[0].stat("raft", "latest_configuration").await;
         let mut numbers = 1..=u8::try_from(servers.len()).unwrap();
@@ -138,13 +138,13 @@ async fn servers_that_moved_before_their_list_did_are_back_once_it_is_right() {
     let place = |n: u8| n + 10;
     let (mut agents, cluster) = filled(&world, 3).await;
     stop(&mut agents, Stop::Kill).await;
-    // Everything that they know names old addresses, at which nobody is.
+    // The agents know only the old addresses, where nothing listens any more.
     let agents = start(&world, 3, place, &world.list(1..=3));
     for agent in &agents {
         agent.logged("Join cluster failed").await;
         assert_eq!(agent.leader().await, "");
     }
-    // An operator tells the client, whose answer no election depends on, where the servers are.
+    // Join the servers manually through the client, whose response does not depend on an election.
     let began = Instant::now();
     for n in 1..=3 {
         let join = format!("/v1/agent/join/{}", world.addr(place(n)));

@@ -120,7 +120,7 @@ async fn a_dead_server_is_taken_out_and_one_that_is_needed_is_not() {
     client.write("after", "1").await;
 }
 
-/// The bootstrap record of a server that has given a promise.
+/// The bootstrap record of a server that has promised to support `proposal`.
 fn promise(view: &bootstrap::View, proposal: &Proposal) -> bootstrap::Ledger {
     let step = bootstrap::answer(view, &Message::Prepare(proposal.clone()));
     step.write.unwrap()
@@ -143,7 +143,7 @@ fn with_raft(
     }
 }
 
-/// A server that gossip knows. Servers give promises only to such proposers.
+/// A peer known through gossip. Servers reject bootstrap proposals from unknown peers.
 fn known(server: Server) -> bootstrap::Peer {
     bootstrap::Peer {
         server,
@@ -222,13 +222,13 @@ async fn servers_that_are_bound_to_the_lost_found_a_cluster_once_told_to_abandon
         assert!(line.contains("operator bootstrap abandon"), "{line}");
         assert!(line.contains("n8"), "{line}");
     }
-    // A server without a promise has nothing to end.
+    // A server that is not bound to a bootstrap proposal has nothing to abandon.
     let said = operate(&servers[2], &["bootstrap", "abandon"]).await;
     assert_eq!(said.code, Some(1), "{said:?}");
     let told = "no bootstrap is in progress on this server";
     assert!(said.stderr.contains(told), "{said:?}");
 
-    // The other server with the promise hears of it, and is released.
+    // Abandoning the proposal on one server also releases the other server bound to it.
     let said = operate(&servers[1], &["bootstrap", "abandon"]).await;
     assert_eq!(said.code, Some(0), "{said:?}");
     assert!(said.stdout.contains("is restarting"), "{said:?}");

@@ -20,7 +20,7 @@ pub(super) enum Seal {
     OwnKeys,
 }
 
-/// The number of the first agent of y. That of x is 1.
+/// The number of cluster y's first agent. Cluster x starts at 1.
 pub(super) const FIRST_OF_Y: u8 = 11;
 
 /// Two clusters of the same size: x has servers x1 to xn and then clients, with addresses from 1
@@ -40,8 +40,8 @@ impl Pair {
         Self::of(seal, [2, 1], sources).await
     }
 
-    /// Two clusters with this number of servers and clients, and the join source for the cluster
-    /// that begins at a number.
+    /// Forms two clusters of the given size. Each cluster's join sources are derived from the
+    /// number of its first agent.
     pub(super) async fn of(
         seal: Seal,
         [servers, clients]: [u8; 2],
@@ -130,8 +130,8 @@ impl Pair {
         ids
     }
 
-    /// Asks all agents again and again for their members, until it is stopped. Fails at the first
-    /// agent that lists a member of the other cluster.
+    /// Polls all member lists until stopped. Fails as soon as one includes a member of the other
+    /// cluster.
     pub(super) fn watch(&self) -> Watch {
         let stop = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&stop);

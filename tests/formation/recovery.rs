@@ -219,7 +219,7 @@ async fn a_recovery_cut_off_after_any_step_is_finished_by_doing_it_again_or_by_s
         }
         drop(recovery);
         let is_over = done == Step::ALL.len();
-        // Alternately run the command again, or start the agent.
+        // Alternate between rerunning the command and starting the agent.
         if done % 2 == 0 {
             let said = recover(&whole, "--apply").await;
             assert_eq!(said.code, Some(i32::from(is_over)), "{done}: {said:?}");
@@ -259,7 +259,7 @@ async fn a_client_of_the_lost_cluster_is_refused_until_it_forgets_it_and_so_is_t
     client.logged("cluster-conflict").await;
     assert_eq!(servers[0].members(1).await, ["n1"]);
 
-    // While a server of the lost cluster runs, a client without a cluster id would meet two
+    // Stop the old cluster's server first, or a client without a cluster id would find two
     // clusters.
     servers[1].kill().await;
     let line = client.logged("client does not join this cluster").await;

@@ -51,8 +51,7 @@ async fn a_plan_reads_a_directory_that_takes_no_writes_and_has_no_lock_files() {
     assert_eq!(files(&here), before);
 }
 
-/// The call that fails, the file in which it fails, the file that the error names, and the
-/// described state of the disk.
+/// (failing call, affected file, file named in the error, reported state of the disk).
 type Fault = (&'static str, &'static str, &'static str, &'static str);
 
 const FAULTS: [Fault; 8] = [
@@ -115,7 +114,7 @@ async fn an_apply_that_fails_anywhere_says_what_is_there_and_either_way_on_finis
             is_as_it_was(&origin, Path::new(backup));
         }
         disk.mend();
-        // Alternately run the command again, or start the server.
+        // Alternate between rerunning the command and starting the server.
         if n % 2 == 0 || !is_begun {
             let said = recover(&disk, &here, "--apply").await;
             assert_eq!(said.code, Some(0), "{class} {part}: {said:?}");

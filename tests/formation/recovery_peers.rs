@@ -102,7 +102,7 @@ async fn one_of_three_goes_on_under_a_new_id_and_the_others_are_refused() {
     let world = World::new();
     let (mut servers, shown, cluster) = three(&world).await;
     let text = json!([entry(&shown, "n2")]).to_string();
-    // If the file leaves out the server on which it lies, nothing changes.
+    // A `peers.json` that omits the local server must change nothing.
     let misplaced = raft_file(&world, 1, "peers.json");
     std::fs::write(&misplaced, &text).unwrap();
     servers[0].restart();

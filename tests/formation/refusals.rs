@@ -97,8 +97,8 @@ async fn a_data_directory_that_another_agent_holds_is_refused() {
 async fn a_member_whose_raft_log_is_gone_does_not_start_under_its_old_id() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap"]);
-    // The server becomes the leader a moment before its bootstrap record says that the cluster
-    // exists.
+    // Wait for readiness: the server becomes leader slightly before its bootstrap record marks the
+    // cluster as formed.
     server.logged("agent is ready").await;
     server.kill().await;
     std::fs::remove_dir_all(world.path("data-1").join("raft")).unwrap();
@@ -112,7 +112,7 @@ async fn a_member_that_stopped_before_raft_wrote_anything_starts_again() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.logged("agent is ready").await;
-    // The disk of a new server that was stopped after its bootstrap record and before raft's first
+    // Simulate a new server that stopped after writing its bootstrap record but before raft's first
     // write.
     let data = world.path("data-2");
     std::fs::create_dir(&data).unwrap();

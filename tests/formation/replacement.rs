@@ -38,7 +38,7 @@ async fn an_empty_server_takes_the_place_of_a_killed_one() {
     vote(&voters).await;
 }
 
-/// Watches for this time whether a new server is about to create a cluster. Returns how often it
+/// Checks throughout `span` that a new server does not start to bootstrap. Returns how often it
 /// reported each reason code.
 async fn watched(newcomer: &Agent, cluster: &Cluster, span: Duration) -> BTreeMap<String, u32> {
     let codes = RefCell::new(BTreeMap::new());
@@ -52,8 +52,8 @@ async fn watched(newcomer: &Agent, cluster: &Cluster, span: Duration) -> BTreeMa
     codes.into_inner()
 }
 
-/// An empty server joins while no other server can reach the leader, which lasts for this time.
-/// Soon after that, it becomes a voter.
+/// A new server joins while the leader is unreachable for `span`. It must become a voter soon
+/// afterwards.
 pub(super) async fn a_leader_hears_nobody(span: Duration) {
     let world = World::new();
     let ids = ["1", "2", "3"].map(|n| format!("-node-id=00000000-0000-0000-0000-00000000000{n}"));
@@ -137,8 +137,8 @@ async fn an_empty_server_that_finds_only_a_client_waits_for_its_dead_servers() {
     cluster.holds(&client).await;
 }
 
-/// An empty server joins while all three servers are paused, which lasts for this time. It reports
-/// which servers it waits for, and becomes a voter soon after that.
+/// A new server joins while all three servers are paused for `span`. It must report which servers
+/// it is waiting for, and become a voter soon after they resume.
 pub(super) async fn three_are_stopped(span: Duration) {
     let world = World::new();
     let (servers, cluster) = three(&world).await;

@@ -141,8 +141,8 @@ async fn five_servers_are_replaced_in_rounds_without_a_hand_and_never_shrink_by_
     shrink(&mut servers).await;
 }
 
-/// Kills one server after another until two are left, which must not write. With a third one, they
-/// must write again.
+/// Kills servers until two are left, and checks that writes fail. Writes must succeed again once a
+/// third is back.
 pub(super) async fn shrink(servers: &mut [Agent]) {
     let (rest, failing) = servers.split_at_mut(2);
     for (dead, server) in failing.iter_mut().enumerate() {

@@ -118,7 +118,7 @@ async fn the_watchdog_is_fed_at_half_its_time_and_starves_while_the_process_stan
     let world = World::new();
     let manager = Manager::at_path(&world.path("notify"));
     let begin = Instant::now();
-    // A server that waits for others is not hanging, although it is not ready.
+    // A server waiting for peers is not ready, but must still notify the watchdog.
     let server = started(&world, &manager, 1, 400_000, &["-server"]);
     let (at, _) = manager.told(begin, "WATCHDOG=1").await;
     let (next, _) = manager
@@ -175,7 +175,7 @@ async fn a_hangup_takes_what_can_be_taken_and_names_what_needs_a_restart() {
     assert_eq!(own["DebugConfig"]["raft_trailing_logs"], 10_240);
     assert_eq!(own["Meta"]["rack"], "b");
     server.get("/v1/no-such-path").await;
-    // A file with mistakes: every mistake is logged, and nothing changes.
+    // Reloading an invalid file logs every error and changes nothing.
     settings("LOUD", "c", "");
     server.signal("HUP").await;
     let line = server

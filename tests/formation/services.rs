@@ -25,8 +25,8 @@ async fn instance(at: &Agent, name: &str) -> Option<Value> {
     found.into_iter().next()
 }
 
-/// The state and the last change of a service's check. If the check was critical for a moment, the
-/// index of the change is higher.
+/// The status and modify index of a service's check. The index reveals whether the check was
+/// briefly critical.
 fn check(instance: &Value) -> (String, u64) {
     let checks = instance["Checks"].as_array().unwrap();
     let own = checks.iter().find(|check| check["ServiceID"] != "");

@@ -228,7 +228,7 @@ async fn every_damaged_file_is_named_in_one_line_with_what_to_do() {
         let mut flipped = good.clone();
         let middle = flipped.len() / 2;
         flipped[middle] ^= 0x80;
-        // A log that was cut is a separate case.
+        // Corrupt the log with a bit flip instead; log truncation is tested separately.
         let half = if *file == log {
             &flipped
         } else {
@@ -284,7 +284,7 @@ async fn a_torn_end_is_dropped_and_logged_and_a_lost_end_is_refused() {
     let log = wal(&world.path("data-1"));
     let whole = fs::read(&log).unwrap();
 
-    // The machine stopped while an entry was being written.
+    // Simulate a crash in the middle of writing an entry.
     fs::write(&log, [&whole[..], &[0, 0, 0, 1, 0, 0]].concat()).unwrap();
     server.restart();
     let line = server.logged("torn end of the raft log dropped").await;
@@ -297,7 +297,7 @@ async fn a_torn_end_is_dropped_and_logged_and_a_lost_end_is_refused() {
     }
     server.kill().await;
 
-    // Cut off entries that were acknowledged.
+    // Truncate the log so that acknowledged entries are lost.
     fs::write(&log, &whole[..whole.len() - 200]).unwrap();
     server.restart();
     assert_eq!(server.ended().await, Some(1));

@@ -5,7 +5,7 @@ use tokio::net::TcpStream;
 
 use crate::support::{Agent, World};
 
-/// Starts a request whose answer has no end, and waits for its status.
+/// Starts a streaming request and waits for the response status.
 async fn follow(at: &Agent, path: &str) -> BufReader<TcpStream> {
     let mut stream = BufReader::new(TcpStream::connect((at.addr(), 8500)).await.unwrap());
     let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");

@@ -1,4 +1,4 @@
-//! The output of `members`, and of commands that continue, through a pipe and in a terminal.
+//! The output of `members` and of long-running commands, in a pipe and in a terminal.
 
 use std::process::Stdio;
 
@@ -51,7 +51,7 @@ impl Watch {
     }
 }
 
-/// Runs a command with an agent.
+/// Runs a command against an agent.
 async fn asked(agent: &Agent, args: &[&str]) -> Output {
     quorate(args, Some(format!("{}:8500", agent.addr()))).await
 }
@@ -166,9 +166,9 @@ async fn a_watch_in_a_terminal_is_one_table_and_ends_by_ctrl_c() {
     assert_eq!(ended.expect("still runs").unwrap().code(), Some(0));
 }
 
-/// Runs a command with an agent in a terminal of 24 rows and 66 columns. `script` creates the
-/// terminal, and its standard input is what is typed there. `exec` replaces the shell by the
-/// command: a waiting shell would be interrupted too, and its exit code would be seen.
+/// Runs a command against an agent in a terminal of 24 rows and 66 columns. `script` provides the
+/// terminal and forwards its stdin as keystrokes. Without `exec`, Ctrl-C would also hit the shell,
+/// whose exit code would hide the command's.
 fn in_terminal(agent: &Agent, args: &str) -> Child {
     let program = env!("CARGO_BIN_EXE_quorate");
     let command = format!("stty rows 24 cols 66; exec {program} {args}");

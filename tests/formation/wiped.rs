@@ -66,7 +66,7 @@ async fn a_wiped_server_votes_again_soon_at_the_default_settings() {
     let new = servers[2].stat("quorate", "raft_id").await;
     let healthy = healthy_since(&servers[0], &name).await;
     took_in(&cluster, &voters).await;
-    // Use the agents' log times, because on a busy machine the test itself may look late.
+    // Use the agents' log timestamps, because under load the test may observe events late.
     let started = servers[2].logged_at(&["running!"]).unwrap();
     let added = servers[0].logged_at(&["adding server", &new]).unwrap();
     let promoted = servers[0].logged_at(&["promoting server", &new]).unwrap();
@@ -82,7 +82,8 @@ async fn a_wiped_server_votes_again_soon_at_the_default_settings() {
     assert!(steps[0] < Duration::from_secs(3));
     assert!(steps[1].min(steps[2]) < Duration::from_secs(12));
     assert!(steps[3] < Duration::from_secs(25));
-    // The old raft id was removed before that, so its missing vote did not matter for so long.
+    // The old raft id must already have been removed, so that it stopped counting towards the
+    // quorum early.
     let is_told = |line: &str| line.contains(&old) && line.contains("reason=replaced");
     let mut leads = servers.iter().map(Agent::log_text);
     assert!(leads.any(|log| log.lines().any(is_told)));

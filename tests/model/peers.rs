@@ -1,4 +1,4 @@
-//! The rules of the table of peers, for every pattern of answered and lost probes up to a bound.
+//! Checks the peer table against every bounded sequence of answered and lost probes.
 
 #![cfg(test)]
 
@@ -83,7 +83,7 @@ fn outcome(answer: Option<Answer>) -> Result<Answer, Failure> {
     })
 }
 
-/// Every sequence of this length of the numbers below `choices`.
+/// All sequences of `length` numbers from `0..choices`.
 fn sequences(choices: usize, length: u32) -> impl Iterator<Item = Vec<usize>> {
     (0..choices.pow(length)).map(move |n| {
         (0..length)
@@ -158,8 +158,8 @@ fn a_leader_hands_over_only_if_the_others_are_a_majority_without_it() {
     }
 }
 
-/// In each second the others are silent (0), have no leader (1), or name one that does not (2) or
-/// does (3) get through to this server.
+/// Each second, the peers are silent (0), have no leader (1), have a leader that cannot reach this
+/// server (2), or have a leader that can (3).
 #[test]
 fn a_server_without_a_leader_tells_its_own_closed_port_from_silent_peers() {
     let start = table_of(1, CLUSTER);

@@ -1,4 +1,4 @@
-//! A wrong wall clock for a single agent, by a small library that overrides functions of libc.
+//! Skews one agent's wall clock with a preloaded library that overrides libc functions.
 
 use std::path::{Path, PathBuf};
 
@@ -25,8 +25,7 @@ impl Clock {
         ]
     }
 
-    /// Like [`Self::env`], but only while a file exists. The file is created here, and without it
-    /// the clock is right.
+    /// Like [`Self::env`], but also creates the file `is_wrong`. Deleting it corrects the clock.
     pub(crate) fn env_while(&self, ahead: i64, is_wrong: &Path) -> Vec<(String, String)> {
         std::fs::write(is_wrong, "").unwrap();
         let mut env = self.env(ahead);

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Agent, eventually};
 
-/// A short time until a new server becomes a voter, for tests that are not about that.
+/// Promotes new servers to voters quickly, for tests that do not cover the stabilization time.
 pub(crate) const SOON: &str = "-hcl=autopilot { server_stabilization_time = \"100ms\" }";
 
 /// How many writes are sent at the same time to fill a cluster.
@@ -111,7 +111,7 @@ async fn voters_are(servers: &[&Agent], is_so: impl Fn(&[&str], &[&str]) -> bool
     }
 }
 
-/// Waits until an agent reports this reason for the bootstrap. Returns the log line.
+/// Waits until an agent reports this bootstrap reason code. Returns the log line.
 pub(crate) async fn founding(at: &Agent, code: &str) -> String {
     let what = format!("{} says {code}", at.addr());
     eventually(&what, || async {

@@ -1,4 +1,4 @@
-//! Disk errors for a single agent, by a small library that overrides functions of libc.
+//! Injects disk errors into one agent with a preloaded library that overrides libc functions.
 
 use std::path::{Path, PathBuf};
 

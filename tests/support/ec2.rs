@@ -7,8 +7,8 @@
 //! (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html>).
 //! Signatures are not checked. All requests are recorded, and answers can be made to fail.
 //!
-//! This file uses nothing of the program, because tests of two packages and an example include it
-//! by its path. They use different parts of it, so their `mod` lines allow dead code.
+//! Tests in two packages and an example include this file by path, so it must not depend on the
+//! main crate. Each uses only part of it, which is why their `mod` lines allow dead code.
 
 #[path = "ec2_wire.rs"]
 mod wire;
@@ -70,7 +70,7 @@ impl Instance {
     }
 }
 
-/// What is wrong with an answer.
+/// A fault to inject into a response.
 #[derive(Debug, Clone)]
 pub(crate) enum Fault {
     /// An error in the API's format.
@@ -82,7 +82,7 @@ pub(crate) enum Fault {
         /// The header `Retry-After`, in seconds.
         retry_after: Option<u32>,
     },
-    /// Another body.
+    /// A response with a custom status and body.
     Body {
         /// The HTTP status.
         status: u16,
@@ -194,12 +194,12 @@ impl StandIn {
         lock(&self.world).page_size = Some(page_size);
     }
 
-    /// Makes the next answers fail in this way, this many times.
+    /// Injects `fault` into the next `times` responses.
     pub(crate) fn fail(&self, times: usize, fault: Fault) {
         lock(&self.world).faults.push_back((times, fault));
     }
 
-    /// From now on, all answers are right.
+    /// Clears all injected faults.
     pub(crate) fn heal(&self) {
         lock(&self.world).faults.clear();
     }

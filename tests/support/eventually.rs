@@ -8,10 +8,9 @@ use std::time::Duration;
 /// fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
-/// Asks repeatedly until there is a result. After a timeout, fails with the text in `what`.
+/// Polls until `ask` returns a value. On timeout, panics with the description `what`.
 ///
-/// Use it only for the state of other processes. The pause between two attempts keeps the machine
-/// free.
+/// Use it only for the state of other processes. It sleeps between attempts to save CPU.
 pub(crate) async fn eventually<T, F>(what: &str, mut ask: impl FnMut() -> F) -> T
 where
     F: Future<Output = Option<T>>,

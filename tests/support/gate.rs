@@ -106,8 +106,8 @@ async fn guard(listener: TcpListener, to: SocketAddr, mut door: watch::Receiver<
     }
 }
 
-/// Forwards while the gate is open. After `Silent`, the connection is closed, because data on its
-/// way is lost.
+/// Forwards while the gate is open. A connection that went `Silent` is closed afterwards, because
+/// it may have lost data in flight.
 async fn pass_while_open(mut stream: TcpStream, to: SocketAddr, mut door: watch::Receiver<Door>) {
     let is_open = *door.borrow_and_update() == Door::Open;
     if is_open && let Ok(mut onward) = TcpStream::connect(to).await {

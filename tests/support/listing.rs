@@ -51,7 +51,7 @@ impl Listing {
         lock(&self.shown).hosts = hosts;
     }
 
-    /// The names of the calls so far.
+    /// The number of requests so far.
     pub(crate) fn calls(&self) -> usize {
         lock(&self.shown).calls
     }
@@ -63,7 +63,7 @@ async fn list(State(shown): State<Arc<Mutex<Shown>>>) -> Json<Vec<String>> {
     Json(shown.hosts.clone())
 }
 
-/// The list is complete after each change, so it can be used even if a thread panicked.
+/// Ignores poisoning, because every update leaves the list consistent.
 fn lock(shown: &Mutex<Shown>) -> MutexGuard<'_, Shown> {
     shown.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -56,7 +56,7 @@ impl Manager {
         ]
     }
 
-    /// Waits for a line with this beginning, later than `after`. Returns it with its time.
+    /// Waits for a line with the prefix `start`, received after `after`. Returns its time and text.
     pub(crate) async fn told(&self, after: Instant, start: &str) -> (Instant, String) {
         let find = |all: &Vec<(Instant, String)>| {
             let mut fits = all

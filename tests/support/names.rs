@@ -69,7 +69,7 @@ impl NameServer {
     }
 }
 
-/// The state is complete after each change, so it can be used even if a thread panicked.
+/// Ignores poisoning, because every update leaves the state consistent.
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }

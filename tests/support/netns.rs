@@ -61,7 +61,7 @@ impl Net {
     }
 
     fn make(test: &str, hosts: u8) -> Self {
-        // Tests run in parallel, also in several processes, so the name depends on both.
+        // Derive the name from both the test and the process, so that parallel runs do not collide.
         let sum = test.bytes().fold(0_u32, |sum, byte| {
             sum.wrapping_mul(31).wrapping_add(byte.into())
         });
@@ -250,7 +250,7 @@ impl Drop for Net {
     }
 }
 
-/// Prints past the output capture of the test harness, because skipped tests should be noticed.
+/// Bypasses the test harness's output capture, so that skipped tests are noticed.
 pub(crate) fn say(text: &str) {
     let mut out = std::io::stderr().lock();
     writeln!(out, "{text}").unwrap();

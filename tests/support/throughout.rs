@@ -34,11 +34,10 @@ where
     );
 }
 
-/// The interval of the pulse.
+/// How often `Pulse` checks for a stall.
 const BEAT: Duration = Duration::from_millis(50);
 
-/// Detects pauses of the machine. If it pauses for a second, leaders lose their followers, which is
-/// not an error. Ends when it is dropped.
+/// Detects stalls of the test machine, which can cause legitimate elections. Stops when dropped.
 #[derive(Debug)]
 pub(crate) struct Pulse {
     longest_ms: Arc<AtomicU64>,

@@ -15,7 +15,7 @@ use super::{Agent, FaultyDisk, Gate, OURS, SOON};
 #[derive(Debug)]
 pub(crate) struct World {
     net: [u8; 2],
-    /// Bound while the pair is in use.
+    /// Reserves the 127.a.b.0/24 subnet for as long as it stays bound.
     _taken: UdpSocket,
     dir: TempDir,
     /// The program that its agents run.
@@ -25,13 +25,13 @@ pub(crate) struct World {
 /// Doubles the election timeouts, for tests that must not mistake a busy machine for a lost leader.
 pub(crate) const STEADY: &str = "-hcl=performance { raft_multiplier = 10 }";
 
-/// The number of pairs: 100 to 219, and any.
+/// The number of 127.a.b.0/24 subnets: `a` is 100 to 219, and `b` is 0 to 255.
 const PAIRS: u32 = 120 * 256;
 
-/// The pair that this process tries next.
+/// The offset of the subnet that this process tries next.
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
-/// The next pair, if it is free. Each process starts at another one.
+/// Reserves the next subnet if it is free. The starting point depends on the process id.
 fn take_pair() -> Option<([u8; 2], UdpSocket)> {
     let begin = std::process::id() % 120 * 256;
     let pair = (begin + NEXT.fetch_add(1, Ordering::Relaxed)) % PAIRS;
@@ -119,7 +119,7 @@ impl World {
         Agent::start(self.addr(at), flags)
     }
 
-    /// Starts the n-th agent behind a gate at its address.
+    /// Starts the n-th agent behind a proxy that can block its server port.
     pub(crate) async fn gated(&self, n: u8, more: &[&str]) -> (Agent, Gate) {
         let (front, behind) = (self.addr(n), self.addr(n + 100));
         let gate = Gate::open(front, behind).await;

@@ -34,7 +34,7 @@ impl Writer {
         Self { stop, done, task }
     }
 
-    /// Returns after some more writes.
+    /// Waits for five more writes.
     pub(crate) async fn more(&self) {
         let goal = self.done.load(Ordering::SeqCst) + 5;
         eventually("some more writes", || async {

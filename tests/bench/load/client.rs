@@ -1,5 +1,5 @@
-//! Minimal HTTP and DNS clients. They share the processors with the servers, so a full client
-//! library would hide the difference between two servers.
+//! Minimal HTTP and DNS clients. They share CPUs with the servers, so the overhead of a full client
+//! library would mask differences between the programs under test.
 
 use std::cell::Cell;
 use std::net::Ipv4Addr;

@@ -1,8 +1,8 @@
 //! Three servers under load: keys, services, DNS, blocking queries, and the memory that they take.
 //!
-//! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` measure a
-//! second program in turns with ours, as in the benchmark `life`. `--only keys` and `--only
-//! services` run one half.
+//! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` add a
+//! comparison program, as in the `life` benchmark; runs alternate between the two. `--only keys`
+//! and `--only services` each select half of the benchmark.
 
 #![expect(
     clippy::unwrap_used,
@@ -98,7 +98,7 @@ async fn measure(wish: &Wish, program: &str, flag: Option<&str>) -> Figures {
 }
 
 struct Cluster {
-    /// The leader is the first.
+    /// The servers, leader first.
     servers: Vec<Agent>,
     _world: World,
 }
@@ -138,7 +138,7 @@ impl Cluster {
         .await;
     }
 
-    /// Overwrites and reads random keys of those that exist.
+    /// Overwrites and reads existing keys at random.
     async fn keys(&self, keys: u32) -> Figures {
         let (leader, follower) = (self.servers[0].addr(), self.servers[1].addr());
         let path = |mode| format!("/v1/kv/{}{mode}", key(rand::random_range(0..keys)));
@@ -203,8 +203,9 @@ impl Cluster {
         ]
     }
 
-    /// Opens a blocking query for each of many keys, a third at each server. Then changes some of
-    /// the keys one by one, and deletes all in one write. Times count from sending the write.
+    /// Opens one blocking query per key, spread evenly over the servers. Then updates some keys
+    /// individually, and deletes all keys in one write. Latency is measured from when the write is
+    /// sent.
     async fn blocking_queries(&self) -> Figures {
         self.fill(0..INSTANCES).await;
         let mut waiting = Vec::new();
@@ -247,7 +248,7 @@ impl Cluster {
     }
 }
 
-/// Asks for the next change after the reader's last answer.
+/// Starts a blocking query at the index of the reader's last response.
 async fn block(reader: &mut Http, path: &str) {
     let index = reader.header("X-Consul-Index: ").unwrap();
     let path = format!("{path}?index={index}");

@@ -15,14 +15,14 @@ const HELD: Duration = Duration::from_mins(2);
 /// The number of servers and clients in each cluster.
 const SIZE: [u8; 2] = [3, 2];
 
-/// Empty agents, a server and a client, whose join list leads to both clusters.
+/// A new server and a new client whose join list includes both clusters.
 const TORN: [&str; 2] = ["z21", "z22"];
 
 /// The new address of the server that moves.
 const MOVED: u8 = 30;
 
-/// If the machine itself pauses for this long, an election is acceptable: the shortest election
-/// timeout is 1.2 s, and the pause may hit several processes.
+/// A stall of the test machine this long excuses an election. It is below the minimum election
+/// timeout of 1.2 s because a stall may hit several processes.
 const STOOD: Duration = Duration::from_millis(500);
 
 /// Two clusters with join lists that can be changed, and their initial state.
@@ -139,8 +139,7 @@ impl Apart {
         }
     }
 
-    /// An operator lets agents of one cluster join agents of the other, and gets an error with the
-    /// reason.
+    /// Checks that a manual join across clusters fails with an explanation.
     async fn join_by_hand(&self, seal: Seal) {
         for (from, to) in [("x1", "y1"), ("x4", "y4"), ("y1", "x4")] {
             let (from, to) = (self.pair.agent(from), self.pair.agent(to));
@@ -208,7 +207,7 @@ impl Apart {
     }
 }
 
-/// Whether a member belongs to the other cluster than an agent, by their names.
+/// Whether `agent` and `member` belong to different clusters, judging by their names.
 fn is_other(agent: &str, member: &str) -> bool {
     !TORN.contains(&member) && member[..1] != agent[..1]
 }
@@ -236,8 +235,8 @@ async fn is_torn(torn: &Agent) {
     assert_eq!(said["Code"], "ambiguous-cluster", "{said}");
 }
 
-/// Empty agents, a server and a client, whose join list leads to both clusters. There are none if
-/// the clusters have different keys, because an agent has only one.
+/// Starts a new server and a new client whose join list includes both clusters. Starts none if the
+/// clusters use different gossip keys, because each agent has only one.
 async fn led_to_both(apart: &Apart, seal: Seal) -> Vec<Agent> {
     if seal == Seal::OwnKeys {
         return Vec::new();
@@ -278,7 +277,7 @@ async fn stay_apart(seal: Seal) {
     have_named(&apart, seal, &moved).await;
 }
 
-/// Checks that no member lists an agent between the two clusters as alive.
+/// Checks that neither cluster lists a `TORN` agent as alive.
 async fn stayed_out(pair: &Pair) {
     for (name, agent) in &pair.agents {
         let alive = agent.members(1).await;

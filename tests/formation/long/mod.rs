@@ -1,5 +1,5 @@
-//! Tests that mostly wait for minutes, because a condition has to hold for so long. `just long`
-//! runs all of them side by side; they are not part of other test runs.
+//! Slow tests, which check that a condition holds for minutes. Only `just long` runs them, all in
+//! parallel.
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -10,11 +10,10 @@ mod replacement;
 mod rounds;
 mod services;
 
-/// How many tests may start or move their agents at the same time. Only that takes much processor
-/// time.
+/// Limits how many tests start or move agents at once, which is their only CPU-heavy phase.
 static BUSY: Semaphore = Semaphore::const_new(3);
 
-/// Waits until this test may use the processor. Dropping the permit ends its turn.
+/// Waits for a permit to do CPU-heavy work.
 async fn turn() -> SemaphorePermit<'static> {
     BUSY.acquire().await.unwrap()
 }

@@ -15,7 +15,7 @@ const STAGGER: Duration = Duration::from_secs(8);
 /// How long the join list names the old addresses after all agents have started at the new ones.
 const LATE: Duration = Duration::from_secs(20);
 
-/// There must be a leader within this time after a majority is running and can be found.
+/// The deadline for electing a leader once a majority is running and discoverable.
 const BOUND: Duration = Duration::from_secs(15);
 
 /// After this time, no agent may show an old address.
@@ -31,7 +31,7 @@ enum Stop {
     Term,
     /// Killed one after another.
     Staggered,
-    /// All at once, killed.
+    /// All at once, with SIGKILL.
     Kill,
 }
 
@@ -49,7 +49,7 @@ struct Fleet {
     list: Listing,
     cluster: Cluster,
     agents: Vec<Agent>,
-    /// The difference between the number of an agent and that of its address.
+    /// Agent `n` uses address number `n + offset`.
     offset: u8,
 }
 
@@ -131,9 +131,9 @@ impl Fleet {
         majority.unwrap()
     }
 
-    /// Waits until all servers have a leader. It must have been elected in time: counted from a
-    /// moment, or, by the agents' own clocks, from the start of the server that completed the
-    /// majority.
+    /// Waits until all servers know a leader, and checks that it was elected in time. `since` is
+    /// either an instant (`Ok`) or the index of the server whose start completed the majority
+    /// (`Err`). The latter case uses the agents' own clocks.
     async fn led(&self, since: Result<Instant, usize>, what: &str) {
         for server in &self.agents[..usize::from(self.servers)] {
             server.led().await;
@@ -156,7 +156,7 @@ impl Fleet {
         are_back(&self.world, &self.agents, |n| n + offset, &self.cluster).await;
     }
 
-    /// For this time, no agent shows an old address.
+    /// Checks that no agent shows an old address during `span`.
     async fn leave_no_trace(&self, span: Duration) {
         let numbers = 1..=u8::try_from(self.agents.len()).unwrap();
         let now: Vec<String> = numbers

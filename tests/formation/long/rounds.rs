@@ -1,5 +1,5 @@
-//! All servers are replaced, one pair per minute. Once the join list is empty for a while, and
-//! failures alone must not shrink the cluster.
+//! Replaces all servers, two per minute. At one point the join list is empty for a while; failures
+//! alone must not shrink the cluster.
 
 use std::time::{Duration, Instant};
 
@@ -18,9 +18,9 @@ struct Fleet {
 }
 
 impl Fleet {
-    /// Starts the n-th server with default settings, except for longer election timeouts. On a
-    /// machine with many agents, elections would otherwise happen by chance, and each restarts the
-    /// time that a new server has to be healthy.
+    /// Starts the n-th server with default settings but longer election timeouts. A loaded machine
+    /// would otherwise cause spurious elections, each of which resets a new server's stabilization
+    /// timer.
     fn start(&self, n: u8) -> Agent {
         let expect = format!("-bootstrap-expect={SERVERS}");
         let source = format!("-retry-join=provider=http url={}", self.list.url());

@@ -21,7 +21,8 @@ async fn register(at: &Agent, numbers: std::ops::Range<usize>) {
     }
 }
 
-/// Takes a lock with a session that ends if the node or one of its checks fails for a moment.
+/// Acquires a lock whose session is invalidated if the node or one of its checks fails even
+/// briefly.
 async fn lock(at: &Agent) -> String {
     let body = json!({"TTL": "15s", "ServiceChecks": [{"ID": "service:s0"}]});
     let (_, created) = at.put("/v1/session/create", &body.to_string()).await;
@@ -69,7 +70,7 @@ async fn a_killed_leader_costs_none_of_a_thousand_services_and_no_lock() {
     let more = join_all(clients.iter().map(|client| register(client, 100..110)));
     tokio::join!(more, leader.signal("KILL"));
     drop(turn);
-    // Longer than a session lives without renewal, and than gossip needs to notice the loss.
+    // Outlast both the session TTL and gossip's detection of the dead leader.
     throughout(Duration::from_secs(35), || async {
         for (client, id) in clients.iter().zip(&sessions) {
             let (status, text) = client.put(&format!("/v1/session/renew/{id}"), "").await;

@@ -1,5 +1,5 @@
-//! Network cuts between groups of servers: which side accepts writes, how many elections there are,
-//! and that one cluster remains.
+//! Network partitions: which side accepts writes, how many elections occur, and that a single
+//! cluster remains.
 
 use super::{Cluster, HOSTS, Led, NOBODY, SERVERS, Watch, without};
 use crate::support::{Net, eventually};
@@ -22,12 +22,12 @@ async fn inside_a_network_that_is_cut() {
     three_and_two_with_the_leader(&cluster).await;
     two_two_and_one(&cluster).await;
     the_leader_alone(&cluster).await;
-    // Each of the last three cuts separated the leader from its majority.
+    // Allow three elections: each of the last three partitions cut the leader off from the
+    // majority.
     watch.end(3).await;
 }
 
-/// A cut into 3 and 2 servers, with the leader among the three. Nothing changes, so there is no
-/// election.
+/// A 3-2 partition with the leader in the majority, which must not cause an election.
 async fn three_and_two_that_follow(cluster: &Cluster) {
     let leader = cluster.leader().await;
     let others = without(leader, SERVERS);
@@ -43,7 +43,7 @@ async fn three_and_two_that_follow(cluster: &Cluster) {
     assert_eq!(cluster.leader().await, leader);
 }
 
-/// A cut into 3 and 2 servers, with the leader among the two.
+/// A 3-2 partition with the leader in the minority.
 async fn three_and_two_with_the_leader(cluster: &Cluster) {
     let leader = cluster.leader().await;
     let others = without(leader, SERVERS);
@@ -54,7 +54,7 @@ async fn three_and_two_with_the_leader(cluster: &Cluster) {
     cluster.heal("3|2, the leader among two", Led::BySome).await;
 }
 
-/// A cut into 2, 2 and 1 servers, none of which is a majority.
+/// A 2-2-1 partition, in which no side has a majority.
 async fn two_two_and_one(cluster: &Cluster) {
     let sides: [&[u8]; 3] = [&[1, 2, 6, 7], &[3, 4, 8, 9], &[5, 10]];
     cluster.net.cut(&sides);

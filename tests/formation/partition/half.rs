@@ -1,4 +1,4 @@
-//! Partial cuts: only one direction, or only one port.
+//! Partial partitions, which block only one direction or one port.
 
 use super::{Cluster, HOSTS, Led, NOBODY, SERVERS, Watch, without};
 use crate::support::{Net, eventually};

@@ -1,4 +1,4 @@
-//! A server that cannot reach the other servers, but all clients.
+//! A server that is cut off from the other servers but can still reach all clients.
 
 use std::time::Duration;
 
@@ -22,8 +22,7 @@ async fn inside_a_network_where_one_server_is_cut_off() {
     let Some(net) = Net::entered() else { return };
     let cluster = Cluster::form(net).await;
     let leader = cluster.leader().await;
-    // Each client uses some server. Cutting off every server in turn, except the leader, affects
-    // each client.
+    // Any client may be using any server, so isolate each follower in turn.
     for cut_off in without(leader, SERVERS) {
         let others = without(cut_off, SERVERS);
         cluster.net.cut(&[&[cut_off], &others]);

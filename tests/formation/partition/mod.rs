@@ -1,4 +1,4 @@
-//! Network cuts: five servers and five clients in separate network namespaces.
+//! Network partitions: five servers and five clients in separate network namespaces.
 //!
 //! They are skipped with a message unless `QUORATE_NETNS=1` is set. `just netns` runs them.
 
@@ -19,7 +19,7 @@ const HOSTS: u8 = 10;
 /// The expected writers if no side has a majority.
 const NOBODY: [u8; 0] = [];
 
-/// After a cut ends, every agent must see all others within this time.
+/// After a partition heals, every agent must see all others within this time.
 const HEALED_WITHIN: Duration = Duration::from_mins(1);
 
 struct Cluster {
@@ -90,8 +90,8 @@ impl Cluster {
         done.map(|(n, _)| n).collect()
     }
 
-    /// Ends the cut, and waits until every agent sees all others and has the same leader. If one
-    /// side had a leader, there must be no election: the term stays the same.
+    /// Heals the partition, and waits until all agents see each other and agree on the leader. If
+    /// one side had a leader, the term must not change.
     async fn heal(&self, what: &str, led: Led) {
         let before = self.term().await;
         let begin = Instant::now();
@@ -125,7 +125,7 @@ impl Cluster {
     }
 }
 
-/// Whether one side of a cut had a majority, and so a leader.
+/// Whether one side of a partition had a majority, and therefore a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Led {
     BySome,
@@ -139,7 +139,7 @@ fn start(net: &Net, world: &World, n: u8) -> Agent {
         format!("-bind={}", Net::addr(n)),
         format!("-client={}", Net::api(n)),
         format!("-data-dir={}", world.path(&format!("data-{n}")).display()),
-        // The test counts elections. With the longest timeouts, a busy machine does not cause any.
+        // The test counts elections, so use the longest timeouts to avoid spurious ones under load.
         "-hcl=performance { raft_multiplier = 10 }".to_owned(),
     ];
     flags.extend((1..=SERVERS).map(|other| format!("-retry-join={}", Net::addr(other))));

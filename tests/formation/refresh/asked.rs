@@ -1,11 +1,12 @@
-//! Events that make a client ask its join sources, although it knows living servers.
+//! Events that make a client query its join sources even though it knows live servers.
 
 use super::*;
 
 /// The address of an agent that only the source knows.
 const ELSEWHERE: u8 = 31;
 
-/// A client that knows its servers and rests. Since then, its source names another agent too.
+/// Starts a cluster with an idle client, then adds an agent to the client's join source without the
+/// client noticing.
 async fn unaware(world: &World) -> (Vec<Agent>, Agent, Agent, Source) {
     let source = Source::start(Kind::Api, world, &OLD, &[]).await;
     let servers = world.servers(3, &[]);

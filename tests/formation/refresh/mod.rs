@@ -25,11 +25,11 @@ const FIRST_CLIENT: u8 = 21;
 /// The time limit for clients to serve again.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 
-/// How long the sources must not be asked while everything works; several times the records' TTL.
+/// How long to check that a healthy cluster queries no join source; several times the DNS TTL.
 const PEACE: Duration = Duration::from_secs(4);
 
-/// The most lookups by one client from its start until it rests, and during an outage of half a
-/// minute. With pauses that double, there are about eight, and a few more by chance.
+/// The maximum lookups per client, during startup or a 30 s outage. Exponential backoff gives about
+/// eight; the rest allows for jitter.
 const LOOKUPS_MAX: usize = 16;
 
 /// Three servers with keys, and clients that use the source.
@@ -48,7 +48,7 @@ async fn formed(world: &World, source: &Source, count: usize) -> (Vec<Agent>, Ve
     (servers, clients, cluster)
 }
 
-/// Waits until an agent reports that it serves, or that it does not.
+/// Waits until the agent's readiness equals `wanted`.
 async fn is_ready(agent: &Agent, wanted: bool) {
     let status = if wanted { 200 } else { 503 };
     let what = format!("{} is ready: {wanted}", agent.addr());
@@ -63,7 +63,7 @@ async fn why(agent: &Agent) -> Value {
     agent.get_json("/v1/agent/why").await
 }
 
-/// Waits until no source of an agent is being asked or joined.
+/// Waits until the agent has no lookup or join in progress.
 async fn rests(agent: &Agent) {
     eventually(&format!("{} rests", agent.addr()), || async {
         let said = why(agent).await;
@@ -74,7 +74,8 @@ async fn rests(agent: &Agent) {
     .await;
 }
 
-/// Reads and writes through the clients for a while, in which their sources must not be asked.
+/// Reads and writes through the clients for a while, and checks that they do not query the join
+/// source.
 async fn peace(source: &Source, clients: &[Agent]) {
     let before = source.asked();
     let began = Instant::now();
@@ -106,7 +107,7 @@ async fn are_back(clients: &[Agent], cluster: &Cluster, places: [u8; 3]) -> Dura
     began.elapsed()
 }
 
-/// Waits until an agent has failed so often that its pauses take seconds.
+/// Waits until the agent's join backoff has grown to seconds.
 async fn looks_in_vain(agent: &Agent) {
     eventually("it looks again and again", || async {
         let said = why(agent).await;
@@ -116,7 +117,7 @@ async fn looks_in_vain(agent: &Agent) {
     .await;
 }
 
-/// How long no server is running.
+/// How long all servers stay down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Away {
     /// Only as long as the servers take to start.
@@ -125,7 +126,7 @@ pub(super) enum Away {
     Long,
 }
 
-/// Kills all servers, and waits for this time.
+/// Kills all servers and waits as long as `away` specifies.
 async fn all_die(servers: &mut [Agent], clients: &[Agent], away: Away) {
     for server in servers {
         server.kill().await;
@@ -333,7 +334,7 @@ async fn a_file_that_changes_counts_also_while_all_is_well() {
     let client = world.agent(2, &[&source.flags(&world)[0]]);
     is_ready(&client, true).await;
     rests(&client).await;
-    // It is not looking for other agents.
+    // This agent has no join source, so it only joins if another agent contacts it.
     let other = world.agent(3, &[]);
     source.set(&world, &[1, 3]);
     other.sees(3).await;

@@ -38,8 +38,8 @@ pub(super) enum Source {
 }
 
 impl Source {
-    /// A source with the servers at the addresses `now`. A list in the configuration also has those
-    /// of `later`.
+    /// Creates a join source that lists the servers at `now`. A static list cannot change, so it
+    /// also includes `later`.
     pub(super) async fn start(kind: Kind, world: &World, now: &[u8], later: &[u8]) -> Self {
         let source = match kind {
             Kind::Api => Self::Api(Listing::start().await),
@@ -78,7 +78,7 @@ impl Source {
                 names.set(places.iter().map(address).chain([service]));
             }
             Self::File(path) => {
-                // Replace the file as a whole, as programs should.
+                // Replace the file atomically.
                 let text: Vec<String> = hosts().collect();
                 let new = world.write("servers.new", &text.join("\n"));
                 std::fs::rename(new, path).unwrap();

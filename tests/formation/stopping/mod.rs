@@ -1,5 +1,4 @@
-//! Stopping is not leaving: servers stop and come back one by one, without an effect on clients
-//! that write.
+//! Rolling restarts: stopped servers stay in the cluster, and clients' writes are unaffected.
 
 mod leaving;
 mod requests;
@@ -99,7 +98,7 @@ async fn servers_that_are_restarted_one_by_one_cost_no_write_and_no_wait() {
         println!("{signal}: {} writes, none for {gap:?}", keys.len());
         assert!(failed.is_empty(), "{failed:#?}");
         assert_ne!(handed_over, 0, "one of them led");
-        // An idle machine needs a tenth of this, which a benchmark measures.
+        // The limit allows for load. The benchmark measures about a tenth of it on an idle machine.
         assert!(
             gap < Duration::from_secs(2),
             "longer than elections: {gap:?}"

@@ -56,8 +56,7 @@ async fn tls_is_brought_into_a_running_cluster_by_reloads_and_no_write_fails() {
     let files = [1, 2, 3, 4].map(|n| world.write(&name(n), ""));
     let cluster = Running::start(world, |n| files[usize::from(n) - 1].clone()).await;
     let writer = Writer::start(Arc::clone(&cluster.client));
-    // First every agent can answer TLS, then every agent connects with TLS, then connections
-    // without TLS are refused.
+    // Enable TLS in three steps: accept it, use it for outgoing connections, then require it.
     let steps = [
         ("", "false", b'q'),
         ("", "true", b'q'),

@@ -1,4 +1,4 @@
-//! The reasons that clients report.
+//! The reason codes that clients report.
 
 use std::time::Instant;
 

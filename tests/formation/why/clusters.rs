@@ -1,4 +1,4 @@
-//! The reasons of agents that meet another cluster.
+//! The reason codes of agents that encounter another cluster.
 
 use std::time::Instant;
 
@@ -26,7 +26,7 @@ async fn agents_of_another_cluster_name_both_clusters() {
     let current = new[0].stat("quorate", "cluster_id").await;
     let list = world.list([4, 5, 6]);
     let list: Vec<&str> = list.iter().map(String::as_str).collect();
-    // One after the other: together they would be a majority of the old cluster.
+    // Start them one at a time, because together they would restore the old cluster's quorum.
     for n in [1, 7] {
         let fault = Instant::now();
         let mut strayed = if n == 1 {

@@ -1,5 +1,5 @@
-//! After a fault, every agent reports the right reason within seconds. After its end, the agents
-//! soon serve again.
+//! Every agent reports the right reason code within seconds of a fault, and recovers soon after the
+//! fault is fixed.
 
 mod clients;
 #[cfg(feature = "aws")]
@@ -20,15 +20,14 @@ use crate::support::{Agent, Clock, Door, World, eventually, quorate};
 /// them listen.
 const BOUND: Duration = Duration::from_secs(10);
 
-/// A code that may come later on a busy machine, because the cloud's SDK repeats failed requests
-/// itself.
+/// A reason code that may appear late under load, because the cloud SDK retries internally.
 const SLOW: &str = "throttled";
 
 /// A gossip key, and another one.
 const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = "-encrypt=ZmVkY2JhOTg3NjU0MzIxMA==";
 
-/// The reason that an agent reports; null while it does not listen.
+/// The agent's `/v1/agent/why` report; null if it is not listening.
 async fn why(agent: &Agent) -> Value {
     match agent.try_get("/v1/agent/why").await {
         Some((200, body)) => serde_json::from_str(&body).unwrap(),

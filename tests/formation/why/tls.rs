@@ -4,7 +4,7 @@
 use super::*;
 use crate::formation::tls::{Pki, flag};
 
-/// More than the validity of a certificate, which is a year.
+/// A clock offset, in seconds, that exceeds a certificate's one-year validity.
 const LATER_S: i64 = 400 * 86_400;
 
 /// Three servers with mutual TLS, the third with another role or environment, and a client.

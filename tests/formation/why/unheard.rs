@@ -1,4 +1,4 @@
-//! The reasons of a server that can call the others, but cannot be reached by them.
+//! The reason codes of a server that can connect to its peers but cannot be reached by them.
 
 use std::time::Instant;
 

@@ -110,7 +110,7 @@ pub(super) fn step(lie: Lie, view: &View, mut step: Step) -> Step {
     step
 }
 
-/// The faulty ledger after a restart, if the broken rule affects restarts.
+/// The corrupted bootstrap record after a restart, if the broken rule affects restarts.
 pub(super) fn restarted(lie: Lie, ledger: &Ledger) -> Option<Ledger> {
     let forgets = match ledger.seat() {
         Seat::Promised { .. } => lie == Lie::PromiseForgotten,

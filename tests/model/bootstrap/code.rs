@@ -1,7 +1,7 @@
 //! Calls the real bootstrap code on interned values.
 //!
-//! A search state holds indexes of ledgers, tallies and proposals. This file looks up the values,
-//! calls the real functions and caches their results.
+//! A search state holds only indexes of ledgers (bootstrap records), vote tallies and proposals.
+//! This file looks up the values, calls the real functions and caches their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ type AnswerKey = (usize, u16, Raft, u8, u16);
 type CountKey = (u16, u16, usize, bool, Sight);
 type DoorKey = (usize, u16, Raft, Speech);
 
-/// The code under test with all its values.
+/// The code under test, with its interned values and cached results.
 #[derive(Debug)]
 pub(super) struct Code {
     pub(super) ledgers: Numbers<Ledger>,
@@ -42,8 +42,8 @@ pub(super) struct Code {
     standings: Map<(u16, Raft), Standing>,
 }
 
-/// Checks I2, I3 and I4 for a new proposal: it has the expected size, no cluster is known, and
-/// every server to be asked has reported itself blank.
+/// Checks invariants I2 to I4 for a new proposal: it has the expected size, no cluster is known,
+/// and every server to be asked has reported that it has no cluster.
 fn check_draft(view: &View, draft: &Draft) {
     let blank: BTreeSet<Server> = view.blank().map(|p| p.server.clone()).collect();
     assert!(draft.ask.iter().all(|s| blank.contains(s)), "I4: {view:?}");
@@ -163,7 +163,7 @@ impl Code {
         next
     }
 
-    /// The ledger after a restart.
+    /// The bootstrap record after a restart.
     pub(super) fn restart(&mut self, ledger: u16) -> u16 {
         if let Some(next) = self.restarted.get(&ledger) {
             return *next;
@@ -208,7 +208,7 @@ impl Code {
         standing
     }
 
-    /// How many servers there could be, as a server sees the others.
+    /// How many servers might exist, according to the view of server `own`.
     pub(super) fn electorate(&self, own: usize, sight: &Sight) -> u64 {
         self.view(&(own, 0, Raft::Pristine, *sight, UNTOLD))
             .electorate()

@@ -46,13 +46,14 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// A quorum of the members still has its disks: the cluster can acknowledge again.
+    /// Whether a quorum of the proposal's members still have their disks, so that the cluster can
+    /// commit.
     fn has_quorum(&self, place: usize) -> bool {
         let members = self.members(place);
         (members & !self.world.lost).count_ones() > members.count_ones() / 2
     }
 
-    /// The servers that are there and not lost.
+    /// The servers that have started and are not lost.
     fn left(&self) -> Vec<usize> {
         let there = self.world.here & !self.world.lost;
         (0..self.setup.places())

@@ -9,7 +9,7 @@ use super::steps::Steps;
 use super::terms::{Act, Fates, Map, NOBODY, SERVERS, Seen, Sight, UNTOLD};
 use super::world::{Knowledge, Lie, cluster_of, has};
 
-/// Stands for any cluster where it does not matter which.
+/// A placeholder for cases where the cluster id is irrelevant.
 const SOME: ClusterId = ClusterId::new(1);
 
 /// What the decisions of one server depend on.
@@ -26,7 +26,7 @@ pub(super) struct ActsKey {
 /// A cache of the possible decisions.
 pub(super) type Memo = Map<ActsKey, Rc<[Act]>>;
 
-/// What a server may say of a proposal, one bit each.
+/// The states that a server may report for a proposal, in bit order.
 const FATES: [Fate; 4] = [Fate::Dead, Fate::Refused, Fate::Founding, Fate::Committed];
 
 impl Steps<'_> {
@@ -84,7 +84,7 @@ impl Steps<'_> {
         (first..self.setup.servers).contains(&other)
     }
 
-    /// Every way in which a server may see the others now.
+    /// All views of its peers that a server could currently have.
     fn sights(&self, key: &ActsKey, is_bound: bool) -> Vec<Sight> {
         let mut all = vec![NOBODY];
         for other in 0..SERVERS {
@@ -111,7 +111,7 @@ impl Steps<'_> {
         let is_lost = has(self.world.lost, other);
         let down = |said| Seen::Down(Some(said));
         if is_bound {
-            // To a bound server, it only matters whether the other server knows of a cluster.
+            // A server bound to a proposal only cares whether the peer knows of a cluster.
             return match now {
                 Standing::Blank => vec![Seen::Not],
                 _ if is_lost => vec![down(now), Seen::Not],
@@ -175,7 +175,8 @@ impl Steps<'_> {
         sights
     }
 
-    /// Everything a bound server may have heard of its proposal.
+    /// All combinations of answers that a server may have received about the proposal it is bound
+    /// to.
     fn fates(&self, key: &ActsKey, place: Option<usize>) -> Vec<Fates> {
         let mut all = vec![UNTOLD];
         let Some(place) = place else {

@@ -12,11 +12,12 @@ use super::world::{Knowledge, Lie, Setup};
 pub(super) struct Broken {
     /// The rule or invariant, as numbered in `src/docs/one-cluster.md`.
     pub(super) rule: &'static str,
-    /// What is done instead of the rule.
+    /// The faulty behaviour that replaces the rule.
     pub(super) instead: &'static str,
     pub(super) lie: Lie,
     pub(super) setup: Setup,
-    /// How the search notices: an invariant, or that servers are stuck. Empty where it is safe.
+    /// The expected failure: a violated invariant or stuck servers. Empty if breaking the rule is
+    /// safe.
     pub(super) wanted: &'static str,
 }
 
@@ -216,19 +217,19 @@ pub(super) const TABLE: [Broken; 26] = [
     ),
 ];
 
-/// Three that expect two, where nothing is lost.
+/// Three servers that expect two, without crashes or timeouts.
 const ALL_KNOWN: Setup = Setup {
     is_calm: true,
     ..TWO_OF_THREE
 };
 
-/// Three that each expect one: two of them share the third as a witness.
+/// Three servers that each expect one. Two proposers both rely on the third server's consent.
 const THREE_ALONE: Setup = Setup {
     servers: 3,
     ..EACH_ALONE
 };
 
-/// Three that expect three, any of which may lose its ledger and keep its raft data.
+/// Three servers that expect three. Any may lose its bootstrap record but keep its raft data.
 const LEDGER_LOST: Setup = Setup {
     knowledge: Knowledge::Full,
     ledger_losses: 0b111,

@@ -1,9 +1,9 @@
 //! Model checker for the bootstrap: explores every interleaving of the real decisions with lost,
 //! duplicated and late messages, stale views, partitions, crashes and lost disks.
 //!
-//! Rules and invariants (I1 to I8) are numbered as in `src/docs/one-cluster.md`. A run is bounded
-//! by its number of servers and of proposals, and searched to its end. That page says what this
-//! shows and what it does not; its tables are compared with what is found here.
+//! Rules and invariants (I1 to I8) are numbered as in `src/docs/one-cluster.md`. Each run bounds
+//! the number of servers and proposals, and is searched exhaustively. That page explains the limits
+//! of the model, and the tests check its tables against their results.
 
 mod broken;
 mod code;
@@ -189,7 +189,7 @@ fn what_the_rules_do_not_promise_is_what_the_page_says() {
 
 #[test]
 fn further_out_the_rules_hold_as_well() {
-    // All of them, or one by its name.
+    // `QUORATE_MODEL` is either `large`, for all runs, or the name of one run.
     let asked = std::env::var("QUORATE_MODEL").unwrap_or_default();
     let is_asked = |run: &&(&str, Setup)| asked == "large" || asked == run.0;
     let runs: Vec<_> = LARGE.iter().filter(is_asked).copied().collect();

@@ -9,7 +9,7 @@ use super::world::Setup;
 
 type Results = BTreeMap<&'static str, Arc<OnceLock<Searched>>>;
 
-/// What was searched so far.
+/// Search results by run name.
 static RESULTS: Mutex<Results> = Mutex::new(BTreeMap::new());
 
 /// The setup of a run.

@@ -1,4 +1,4 @@
-//! The runs by name.
+//! The named model configurations.
 
 use quorate::bootstrap::{Expectation, Safety};
 
@@ -50,21 +50,21 @@ pub(super) const BLIND: Setup = Setup {
     ..TWO_OF_THREE
 };
 
-/// Two blank servers and a third that is in a cluster and may or may not answer.
+/// Two new servers, and a third that is already in a cluster and may or may not answer.
 pub(super) const BESIDE_ONE: Setup = Setup {
     knowledge: Knowledge::Full,
     living: 1,
     ..TWO_OF_THREE
 };
 
-/// The same with a partition, after the two heard of the cluster.
+/// Like `BESIDE_ONE`, with a partition after the new servers have learned of the cluster.
 pub(super) const HEARD: Setup = Setup {
     knowledge: Knowledge::Cut,
     has_heard: true,
     ..BESIDE_ONE
 };
 
-/// Two servers that expect two, each of which may take the other for dead.
+/// Two servers that expect two. Each may wrongly consider the other dead.
 pub(super) const CUT_IN_TWO: Setup = Setup {
     servers: 2,
     knowledge: Knowledge::Cut,

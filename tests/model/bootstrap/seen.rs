@@ -1,4 +1,4 @@
-//! Names for everything the rules can say, so that a run can tell which of them came up.
+//! Coverage labels for every outcome of the bootstrap rules.
 
 use quorate::bootstrap::{
     Aborted, Admission, Change, Contact, Decision, Expectation, Fate, Message, No, Says, Shut,

@@ -9,7 +9,7 @@ use super::world::{
     Event, Lie, Next, PROPOSALS, Set, Setup, World, bit, cluster_of, has, place_of, raft_number,
 };
 
-/// A cache of the electorate sizes that a server may report, by server, started set and lost set.
+/// Caches the server counts that a server may report, keyed by (server, started set, lost set).
 pub(super) type Known = Map<(usize, Set, Set), Vec<u64>>;
 
 /// The successors of one state.
@@ -49,7 +49,7 @@ impl Steps<'_> {
         self.next
     }
 
-    /// Loses a disk for ever, or the ledger on it.
+    /// Adds the steps in which a server permanently loses its disk or just its bootstrap record.
     fn lose(&mut self, own: usize) {
         let is_open = self.world.lost.count_ones() < self.setup.most_lost;
         if is_open && has(self.setup.losses, own) {
@@ -110,13 +110,13 @@ impl Steps<'_> {
         self.code.proposals.get(self.world.begun[place] - 1).ballot
     }
 
-    /// A quorum of members has raft's first entry on disk: the cluster can acknowledge.
+    /// Whether a quorum of the proposal's members has stored raft's first entry.
     pub(super) fn has_committed(&self, place: usize) -> bool {
         let quorum = self.members(place).count_ones() / 2 + 1;
         self.world.acked[place].count_ones() >= quorum
     }
 
-    /// The members that are left can commit by themselves.
+    /// Whether the surviving members can commit on their own.
     fn can_commit(&self, place: usize) -> bool {
         let quorum = self.members(place).count_ones() / 2 + 1;
         (self.world.acked[place] & !self.world.lost).count_ones() >= quorum
@@ -196,7 +196,7 @@ impl Steps<'_> {
         }
     }
 
-    /// Wipes first and writes then; a crash may come between.
+    /// Wipes the raft data before writing the bootstrap record. A crash may occur in between.
     fn wipe(&mut self, own: usize) {
         let mut next = self.world;
         if next.nodes[own].raft != 0 && self.setup.lie != Lie::NotWiped {

@@ -21,7 +21,7 @@ pub(super) enum Seen {
     Unasked,
     /// Gossip sees it; it does not answer.
     Silent,
-    /// It says this.
+    /// It reports this bootstrap state.
     Says(Standing),
     /// It is down or partitioned, with its last reported state, if any.
     Down(Option<Standing>),
@@ -30,7 +30,7 @@ pub(super) enum Seen {
 /// How a server sees the others.
 pub(super) type Sight = [Seen; SERVERS];
 
-/// What a server heard about the proposal that binds it: not asked, silent, or a fate.
+/// Each peer's answer about a proposal: `None` if not asked, `Some(None)` if it did not answer.
 pub(super) type Fates = [Option<Option<Fate>>; SERVERS];
 
 /// A view with no other servers.
@@ -39,7 +39,7 @@ pub(super) const NOBODY: Sight = [Seen::Not; SERVERS];
 /// No member has been asked.
 pub(super) const UNTOLD: Fates = [None; SERVERS];
 
-/// What a server does next.
+/// A server's next action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Act {
     Write(u16),
@@ -49,7 +49,7 @@ pub(super) enum Act {
     Nothing,
 }
 
-/// The verdict of a tally.
+/// The result of counting the answers to a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Count {
     Pending,
@@ -125,12 +125,12 @@ pub(super) fn index(id: RaftId) -> usize {
     usize::try_from(id.bits()).unwrap() - 1
 }
 
-/// Says whether an answer is a promise.
+/// Whether the answer accepts the proposal.
 pub(super) const fn is_yes(said: &Answer) -> bool {
     matches!(said.says, Says::Yes { .. })
 }
 
-/// A hasher for small keys of trusted origin: the search spends most of its time on them.
+/// A fast hasher for small, trusted keys. Hashing dominates the search time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Quick(u64);
 

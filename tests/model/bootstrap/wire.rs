@@ -1,4 +1,4 @@
-//! What comes over the wire: questions, answers, and raft.
+//! Steps that deliver messages: bootstrap requests, their responses, and raft messages.
 
 use quorate::bootstrap::{Answer, Fate, Says, Speech, Standing};
 
@@ -105,7 +105,7 @@ impl Steps<'_> {
         }
     }
 
-    /// The electorate sizes that a server may have reported with its promise.
+    /// The server counts that `from` may have reported when it accepted a proposal.
     fn electorates(&mut self, from: usize) -> Vec<u64> {
         if matches!(
             self.setup.lie,

@@ -13,7 +13,7 @@ use quorate::types::ClusterId;
 use super::code::Code;
 use super::terms::{Door, SERVERS};
 
-/// Most proposals of a run.
+/// The maximum number of proposals in a run.
 pub(super) const PROPOSALS: usize = 3;
 
 /// Marks raft data of the pre-existing cluster.
@@ -52,27 +52,27 @@ pub(super) struct Setup {
     pub(super) safety: Safety,
     /// How many proposals may be begun.
     pub(super) proposals: usize,
-    /// What a server may not know of another: see [`Knowledge`].
+    /// How incomplete a server's view of its peers may be; see [`Knowledge`].
     pub(super) knowledge: Knowledge,
     /// How many of the initial servers, counted from the last, are already in a cluster.
     pub(super) living: usize,
-    /// The last of them is in yet another cluster.
+    /// Whether the last of the `living` servers is in a second pre-existing cluster.
     pub(super) is_other: bool,
-    /// The others have heard of the pre-existing cluster.
+    /// Whether the new servers have already heard of the pre-existing cluster.
     pub(super) has_heard: bool,
     /// Which servers may lose their disk or be gone for ever.
     pub(super) losses: Set,
-    /// How many of them do at most.
+    /// The maximum number of lost servers.
     pub(super) most_lost: u32,
     /// What replaces a lost server.
     pub(super) heir: Heir,
-    /// Which servers may lose the ledger and keep the raft data.
+    /// Which servers may lose their bootstrap record but keep their raft data.
     pub(super) ledger_losses: Set,
-    /// Whether servers may end at `founding-blocked`, and say so.
+    /// Whether reporting `founding-blocked` is an acceptable final state.
     pub(super) may_block: bool,
     /// No crashes or timeouts; only the order of events varies.
     pub(super) is_calm: bool,
-    /// What is broken.
+    /// The rule that is deliberately broken, if any.
     pub(super) lie: Lie,
 }
 
@@ -108,25 +108,25 @@ pub(super) enum Heir {
 /// What a server knows of the others when it decides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Knowledge {
-    /// Gossip knows all.
+    /// Every server is known through gossip.
     Full,
-    /// Some are only addresses that were not reached.
+    /// Some servers are known only as addresses that have not been reached.
     Addresses,
-    /// Some it has never heard of; the others have.
+    /// The proposer has never heard of some servers that its peers know.
     Blind,
     /// Some live servers appear dead, as in a lasting partition.
     Cut,
 }
 
-/// A rule that is broken, to see that the search notices.
+/// A deliberately broken rule, used to verify that the search detects the violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lie {
     None,
     /// Rule 0: the decision sees a part of the member list.
     PartOfTheList,
-    /// Rule 1: a server in a cluster says that it is blank.
+    /// Rule 1: a cluster member claims to have no cluster.
     ClusterDenied,
-    /// Rule 1: a start forgets the cluster that was heard of.
+    /// Rule 1: after a restart, a server forgets that it heard of a cluster.
     HeardForgotten,
     /// Rule 2: servers bootstrap without waiting for `bootstrap_expect`.
     TooFewFound,
@@ -134,15 +134,15 @@ pub(super) enum Lie {
     MismatchIgnored,
     /// Rule 4: a silent server does not block the bootstrap.
     SilenceIgnored,
-    /// Rule 5: those who say yes do not say how many servers they know.
+    /// Rule 5: servers accept a proposal without reporting how many servers they know.
     ElectorateUntold,
     /// Rule 5: the members' consent is enough.
     MembersAlone,
     /// Rule 6: any server proposes.
     AnyProposes,
-    /// Rule 6: a start forgets what was being prepared, and its round.
+    /// Rule 6: after a restart, a proposer forgets its pending proposal and round.
     PreparingForgotten,
-    /// Rule 7: a promise is not on disk.
+    /// Rule 7: a promise to support a proposal is not persisted.
     PromiseForgotten,
     /// Rule 7: a second promise takes the place of the first.
     TwoPromises,
@@ -150,21 +150,21 @@ pub(super) enum Lie {
     MemberUnheard,
     /// Rule 8: `initialize` comes before "founded" is on disk.
     FoundedUnwritten,
-    /// Rule 8: a proposer that has founded says that it is over.
+    /// Rule 8: a proposer that has bootstrapped reports its proposal as abandoned.
     FoundedIsOver,
     /// Rule 8: every member initialises.
     AllInitialize,
     /// Rule 9: no member refuses.
     NobodyRefuses,
-    /// Rule 9: one more refusal is counted than there is.
+    /// Rule 9: the refusal count is one too high.
     OneRefusalTooMany,
     /// Rule 9: a member that refused admits raft messages as if the proposal had committed.
     RefusalBindsNot,
     /// Rule 9: a refusal is never lifted.
     NeverLifted,
-    /// Rule 9: a member says that it never will promise, and does not write it.
+    /// Rule 9: a member rejects a proposal permanently but does not persist the rejection.
     RenounceForgotten,
-    /// Rule 9: a server that cannot tell says that the proposal is dead.
+    /// Rule 9: a server declares a proposal dead without knowing its outcome.
     AnyoneEnds,
     /// Rule 9: a proposer that returns does not release its dead proposal.
     ProposerHoldsOn,
@@ -172,20 +172,20 @@ pub(super) enum Lie {
     NotWiped,
     /// Rule 10: `-bootstrap` ignores other servers.
     BootstrapLooksNot,
-    /// I3: a member of a cluster promises.
+    /// I3: a cluster member accepts a bootstrap proposal.
     MemberPromises,
-    /// I4: a server is blank because gossip has not said otherwise.
+    /// I4: a server is assumed to have no cluster because gossip has not said otherwise.
     BlankByHearsay,
 }
 
 /// One server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct Node {
-    /// Number of its ledger.
+    /// The interned index of its bootstrap record.
     pub(super) ledger: u16,
-    /// Number of its tally, plus one; 0 without.
+    /// The interned index of its vote tally plus one, or 0 if it has none.
     pub(super) tally: u16,
-    /// What raft holds: 0 nothing, else the index of the proposal plus one.
+    /// The proposal that its raft data belongs to (index plus one), or 0 if it has no data.
     pub(super) raft: u8,
 }
 
@@ -193,7 +193,7 @@ pub(super) struct Node {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct World {
     pub(super) nodes: [Node; SERVERS],
-    /// Numbers of the proposals that were begun, plus one.
+    /// The interned index of each started proposal, plus one.
     pub(super) begun: [u16; PROPOSALS],
     /// Per proposal, the servers it was sent to.
     pub(super) asked: [Set; PROPOSALS],
@@ -208,7 +208,7 @@ pub(super) struct World {
     /// Per proposal, the servers that declared it dead without recording that. Empty unless a rule
     /// is broken.
     pub(super) denied: [Set; PROPOSALS],
-    /// Whether raft was initialised for it.
+    /// Per proposal, whether raft was initialised.
     pub(super) initialized: [bool; PROPOSALS],
     /// The servers that are permanently lost.
     pub(super) lost: Set,
@@ -239,7 +239,7 @@ impl Hash for World {
     }
 }
 
-/// What happened: to which server, and what, about which proposal.
+/// One step of a trace: the server, its action, and the proposal concerned.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Event {
     pub(super) server: usize,
@@ -270,7 +270,7 @@ pub(super) const fn has(set: Set, server: usize) -> bool {
     set >> server & 1 == 1
 }
 
-/// The servers as they are before the first step.
+/// The initial state.
 pub(super) fn start(setup: &Setup, code: &mut Code) -> World {
     let mut world = World::default();
     let blank = code.ledgers.of(&Ledger::default());

@@ -1,4 +1,4 @@
-//! How look-ups and joins may end, and the events that tell the engine so.
+//! The possible outcomes of lookups and joins, and the corresponding engine events.
 
 use quorate::join::{Event, Failure, Found, Reason, Retry};
 use quorate::types::Address;

@@ -4,7 +4,7 @@ use quorate::join::{Action, Activity, Ended, Notice, Outcome, Phase, Source, Wak
 
 use super::world::World;
 
-/// What must have happened in some run.
+/// The labels that at least one run must cover.
 pub(super) const EXPECTED: [&str; 31] = [
     "activity idle",
     "activity resolving",

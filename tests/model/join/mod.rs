@@ -1,8 +1,9 @@
-//! Every run of the join engine with two sources and a hostile driver, up to a bound, breadth
-//! first, on the real code.
+//! Model checker for the real join engine: a bounded breadth-first search with two join sources and
+//! an adversarial driver.
 //!
-//! `world` is the driver and its surroundings, `answer` how its work may end, `properties` what
-//! must hold, `labels` what must happen. A violation is shown with the shortest run that leads to it.
+//! `world` models the driver and its environment, and `answer` the outcomes of its work.
+//! `properties` has the invariants and `labels` the required coverage. A violation is reported with
+//! its shortest trace.
 
 mod answer;
 mod labels;
@@ -17,7 +18,7 @@ use quorate::join::{Kind, Token};
 use answer::{Contact, Lookup, Ways};
 use world::{Bounds, Step, World};
 
-/// What one search saw.
+/// The statistics and coverage of one search.
 struct Seen {
     states: usize,
     moves: usize,
@@ -63,7 +64,7 @@ fn search(start: World) -> Result<Seen, String> {
     })
 }
 
-/// The steps that led to a state, and the one after it.
+/// Formats the trace to state `at`, followed by the step `last`.
 fn told(path: &[(usize, Option<Step>)], mut at: usize, last: &Step) -> String {
     let mut steps = vec![format!("{last:?}")];
     while let Some((parent, Some(step))) = path.get(at) {
@@ -106,7 +107,7 @@ fn worlds() -> [(&'static str, World); 3] {
     ];
     let (retry, first_once) = ([Kind::Retry, Kind::Retry], [Kind::Once, Kind::Retry]);
     let one_retry = NonZeroU32::new(1);
-    // One look-up more than a limit of one retry allows.
+    // Allow three lookups, so that exceeding a limit of one retry is detectable.
     let (attempts, alarms) = if is_large() {
         (bounds(3, 1), bounds(3, 1))
     } else {

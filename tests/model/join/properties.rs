@@ -1,4 +1,4 @@
-//! What must hold in every run, and what must be possible from every state.
+//! The join engine's safety and liveness properties.
 
 use quorate::join::{Action, Activity, Ended, Event, Kind, Notice, Outcome, Phase, Source, Token};
 
@@ -7,8 +7,9 @@ use quorate::types::Address;
 use super::answer::{Contact, address, event};
 use super::world::{SOURCES, Step, Work, WorkKind, World};
 
-/// The number of fault-free steps within which every engine must rest: the start, a leader, three
-/// per source (wake, resolve, join), an incoming join if no source can work, and the check.
+/// The engine must become idle within this many fault-free steps. Each source needs three (wake,
+/// resolve, join). The other four are the start, learning of a leader, an incoming join if no
+/// source works, and the final check.
 const KIND_MOVES: usize = 10;
 
 /// What was violated, if anything.
@@ -41,8 +42,8 @@ fn holds(condition: bool, what: &str) -> Verdict {
     }
 }
 
-/// Results of anything but the latest action of a source or refresh change nothing, so a source
-/// never has two valid tokens.
+/// Stale results are ignored: only the latest action of each source, or of the refresh, has any
+/// effect.
 fn what_is_over_has_no_effect(world: &World, tokens: &[Token]) -> Verdict {
     for token in tokens {
         let owner = token.source().map_or(SOURCES, |id| usize::from(id.0));
@@ -128,8 +129,8 @@ fn notices_are_true(before: &World, step: &Step, done: &[Action]) -> Verdict {
     )
 }
 
-/// The agent ends only if a `Once` source failed its first attempt, or if an operator set a limit,
-/// nothing was ever joined and no source is left.
+/// The agent may give up in two cases. Either a `Once` source failed its first attempt, or all
+/// sources ended under a configured retry limit before any join succeeded.
 fn giving_up_is_justified(after: &World, done: &[Action]) -> Verdict {
     for action in done {
         let Action::GiveUp(outcome) = action else {
@@ -155,7 +156,7 @@ fn giving_up_is_justified(after: &World, done: &[Action]) -> Verdict {
     Ok(())
 }
 
-/// An engine rests only when others are there and a leader is known.
+/// The engine becomes idle only when it has peers and knows a leader.
 fn rest_is_earned(after: &World) -> Verdict {
     let rests = matches!(after.engine.phase(), Phase::Resting { .. });
     let is_content = after.is_joined && after.is_leader_known;
@@ -169,8 +170,8 @@ fn rest_is_earned(after: &World) -> Verdict {
     holds(!rests || !unheard, "rests with work at hand")
 }
 
-/// Before anything was joined a source is looked up N + 1 times at most, unless its last answer
-/// had the agent itself.
+/// Until the first join, a source gets at most `retry_max + 1` lookups, unless its last result
+/// included the agent itself.
 fn attempts_are_limited(before: &World, after: &World) -> Verdict {
     let Some(max) = after.retry_max else {
         return Ok(());
@@ -227,7 +228,7 @@ fn nothing_is_left_undone(after: &World) -> Verdict {
     Ok(())
 }
 
-/// Evidence never says more than the sources did.
+/// The engine's `evidence()` claims nothing that the join sources did not return.
 fn evidence_is_what_was_said(after: &World) -> Verdict {
     for (place, evidence) in after.engine.evidence().into_iter().enumerate() {
         let account = after.accounts.get(place).copied().unwrap_or_default();
@@ -249,7 +250,7 @@ fn evidence_is_what_was_said(after: &World) -> Verdict {
     Ok(())
 }
 
-/// From every state, the engine soon rests once faults stop.
+/// From every state, the engine soon becomes idle once faults stop.
 fn a_kind_world_brings_rest(after: &World) -> Verdict {
     let mut world = after.clone();
     for _ in 0..KIND_MOVES {

@@ -60,9 +60,10 @@ pub(super) struct Account {
     pub(super) tries: u32,
     /// It gave a complete answer.
     pub(super) is_complete: bool,
-    /// Its last answer, or an address of it, was the agent's own.
+    /// Whether the source's last result pointed to the agent itself.
     pub(super) has_own: bool,
-    /// A join over it worked, or its first attempt found only the agent itself.
+    /// Whether a join through the source succeeded, or its first attempt found only the agent
+    /// itself.
     pub(super) is_proven: bool,
 }
 
@@ -144,7 +145,7 @@ impl World {
         }
     }
 
-    /// The world after a move, and what the engine asked for.
+    /// Applies a step. Returns the new state and the engine's actions.
     pub(super) fn take(&self, step: &Step) -> (Self, Actions) {
         let mut next = self.clone();
         let (engine, done) = self.engine.clone().handle(event(step));
@@ -256,7 +257,7 @@ impl World {
     }
 }
 
-/// Nothing of the source is awaited.
+/// Whether the source has no pending work.
 const fn is_quiet(activity: Activity) -> bool {
     matches!(activity, Activity::Idle | Activity::Ended(_))
 }
@@ -272,10 +273,10 @@ impl Work {
     }
 }
 
-/// What is noted as a fact.
+/// Events that only inform the engine.
 const FACTS: [Event; 3] = [Event::Started, Event::LeaderKnown, Event::Met];
 
-/// What begins a new round.
+/// Events that trigger a new round of join attempts.
 const ALARMS: [Event; 5] = [
     Event::LeaderLost,
     Event::Isolated,

@@ -1,4 +1,4 @@
-//! Clients beside an agent: one writes, one reads and checks.
+//! Workload clients that run next to an agent: a writer, and a reader that checks consistency.
 
 use std::time::Duration;
 

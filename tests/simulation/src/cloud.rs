@@ -50,7 +50,7 @@ impl Http for Cloud {
     }
 }
 
-/// The one page of all servers.
+/// A single-page response that lists all servers.
 fn page(servers: &[IpAddr]) -> String {
     let mut list = String::new();
     for (id, ip) in (1..).zip(servers) {

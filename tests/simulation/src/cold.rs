@@ -2,10 +2,9 @@
 //! expect three, five that expect five, or six that expect three. Measures how soon they form one
 //! cluster.
 //!
-//! There are *enough* servers when `bootstrap_expect` of them run, their sources' current lists
-//! connect them, and they are more than half of all addresses in those lists (rule 5 in
-//! `src/docs/one-cluster.md`). There must be a leader before that has held continuously for
-//! [`LED_MS`].
+//! There are *enough* servers when three conditions hold: `bootstrap_expect` servers are running,
+//! their join sources connect them, and they are a majority of all listed addresses (rule 5 in
+//! `src/docs/one-cluster.md`). If that stays true, a leader must be elected within [`LED_MS`].
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,7 +19,7 @@ use crate::oracle::alive;
 use crate::story;
 use crate::world::World;
 
-/// The family of all servers.
+/// The label of the one cluster that all servers should form.
 const FAMILY: char = 'x';
 /// How long the servers take to start, in milliseconds.
 const START_MS: u64 = 20_000;
@@ -39,7 +38,7 @@ pub struct Cold {
     world: World,
     servers: Vec<Server>,
     expect: usize,
-    /// Sources list servers before they run, as clouds list machines that still boot.
+    /// Whether join sources list servers before they run, as clouds do with booting machines.
     is_early: bool,
     /// Since when there have been enough servers.
     enough_since: Option<u64>,
@@ -62,9 +61,9 @@ struct Server {
 /// How long it took, in milliseconds.
 #[derive(Debug, Clone, Copy)]
 pub struct Figures {
-    /// From enough servers to a leader.
+    /// The time from having enough servers to having a leader.
     pub led_ms: u64,
-    /// From all servers to one cluster of all.
+    /// The time from all servers being available to all having joined.
     pub joined_ms: u64,
 }
 
@@ -110,7 +109,7 @@ impl Cold {
         }
     }
 
-    /// Runs until all have joined; none if something broke.
+    /// Runs until all servers have joined. Returns `None` if a check failed.
     pub fn run(mut self) -> Option<Figures> {
         let all_ms = self.servers.iter().map(|s| s.all_from.max(s.shown));
         let all_ms = all_ms.max().unwrap_or(0);
@@ -183,7 +182,7 @@ impl Cold {
         listed
     }
 
-    /// The servers that it would list without that minimum.
+    /// The servers that the join source would list if `view` enforced no minimum size.
     fn listed(&self, at: usize) -> BTreeSet<usize> {
         let (server, now) = (&self.servers[at], self.world.now);
         let is_shown = |other: usize| {

@@ -18,16 +18,16 @@ use crate::host::SimHost;
 use crate::net::Net;
 use crate::story;
 
-/// How long the service manager waits before it starts an agent again that has ended.
+/// How long the service manager waits before restarting an agent.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 
-/// Clients that write, beside each agent.
+/// The number of writing clients per agent.
 const WRITERS: usize = 2;
 
 /// An agent's configuration.
 #[derive(Debug, Clone)]
 pub struct Role {
-    /// The name of its node, unique in its family.
+    /// The node name, unique within its cluster.
     pub name: String,
     /// Which cluster it is meant for.
     pub family: char,
@@ -62,7 +62,7 @@ struct Life {
     process: Process,
 }
 
-/// What can be seen of a process from outside.
+/// The externally visible state of a process.
 #[derive(Clone, Default)]
 pub struct Process(Arc<Mutex<Seen>>);
 
@@ -181,7 +181,7 @@ impl Computer {
         life.runtime.block_on(async { sleep_until(until).await });
     }
 
-    /// Stops the process where it stands, as SIGSTOP does.
+    /// Suspends the process, like SIGSTOP.
     pub fn pause(&mut self) {
         self.paused = self.life.is_some();
     }
@@ -198,7 +198,7 @@ impl Computer {
         }
     }
 
-    /// Kills the process; the system closes what it had open, and keeps what it wrote.
+    /// Kills the process. Its sockets are closed and its writes survive.
     pub fn kill(&mut self) {
         self.paused = false;
         if self.life.take().is_some() {
@@ -216,7 +216,7 @@ impl Computer {
     }
 }
 
-/// Runs an agent as a service manager does: started again after a failure.
+/// Runs an agent and restarts it on failure, like a service manager.
 async fn supervise(host: SimHost, config: Config, process: Process) {
     loop {
         match Agent::start_on(Arc::new(host.clone()), host.discovery(), config.clone()).await {

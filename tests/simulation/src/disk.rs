@@ -13,7 +13,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// A disk; clones are the same one.
+/// A simulated disk. Clones share state.
 #[derive(Debug, Clone)]
 pub struct Disk(Arc<Mutex<Inner>>);
 
@@ -102,7 +102,7 @@ impl Disk {
         inner.changes += 1;
     }
 
-    /// Makes every write fail, or not.
+    /// Sets whether the disk is full, which makes every write fail.
     pub fn set_full(&self, is_full: bool) {
         self.inner().is_full = is_full;
     }
@@ -112,7 +112,7 @@ impl Disk {
         self.inner().slowest_ms = ms;
     }
 
-    /// Counts the changes of files, so that a reader knows whether to look again.
+    /// A counter of file changes, which lets callers skip rereading an unchanged disk.
     pub fn changes(&self) -> u64 {
         self.inner().changes
     }

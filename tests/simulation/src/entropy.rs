@@ -1,9 +1,8 @@
 //! Makes the whole process deterministic by replacing the system's source of randomness with a
 //! seeded generator.
 //!
-//! Everything here that is random asks the system for a seed in the end: `rand`, the hash maps of
-//! the standard library, tokio's `select!`, openraft. With this function in its place a process that
-//! runs on one thread does the same thing every time.
+//! `rand`, std's hash maps, tokio's `select!` and openraft all get their seeds from the system.
+//! Overriding `getrandom` therefore makes a single-threaded process reproducible.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -30,7 +29,7 @@ fn next() -> u64 {
     word ^ (word >> 31)
 }
 
-/// Takes the place of the C library's function of this name.
+/// Overrides libc's `getrandom`.
 #[expect(
     unsafe_code,
     reason = "the name must be the C library's, and the buffer comes as a pointer"

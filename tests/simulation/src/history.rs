@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// All of the history; clones are the same one.
+/// The history of all client operations. Clones share state.
 #[derive(Debug, Clone, Default)]
 pub struct History(Arc<Mutex<BTreeMap<String, Key>>>);
 
@@ -25,7 +25,7 @@ struct Key {
 }
 
 impl History {
-    /// Notes that the next value of a key is being written; gives it, counting from 1.
+    /// Records the start of a write and returns the value to write, counting from 1.
     pub fn begin(&self, key: &str, now: u64) -> u64 {
         let mut keys = self.0.lock().unwrap();
         let key = keys.entry(key.to_owned()).or_default();
@@ -39,7 +39,7 @@ impl History {
         keys.entry(key.to_owned()).or_default().acked.push(now);
     }
 
-    /// Notes a read of a key (0 if it was not there), and says what is wrong with it.
+    /// Records a read (0 for a missing key) and checks that it is linearizable.
     ///
     /// # Errors
     /// The rule that is broken.

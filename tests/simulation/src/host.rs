@@ -15,7 +15,7 @@ use crate::cloud::Cloud;
 use crate::disk::Disk;
 use crate::net::Net;
 
-/// Milliseconds since 1970 at which every simulation begins.
+/// The start time of every simulation, in Unix milliseconds.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// A simulated computer's network card, clock and disk.

@@ -3,7 +3,8 @@
 //! only the result. `simulate --many N [FIRST]` runs both for many seeds, each in its own process,
 //! because the seed is global to the process.
 //!
-//! Exit code 0: everything held; 1: something broke, and the command that shows it was printed.
+//! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
+//! exits with 1.
 
 mod clients;
 mod cloud;
@@ -67,7 +68,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs one season or one cold start.
+/// Runs one simulation: random faults or a cold start.
 fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
     entropy::seed(seed);
     story::begin(is_told);
@@ -94,7 +95,7 @@ fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Runs the seasons of many seeds, then their cold starts.
+/// Runs the random-fault simulation for each seed, then the cold starts.
 fn many(count: u64, first: u64) -> ExitCode {
     let longest = Longest::default();
     let held = [Run::Season, Run::Cold].map(|run| all(run, count, first, &longest));
@@ -103,7 +104,7 @@ fn many(count: u64, first: u64) -> ExitCode {
     ExitCode::from(u8::from(held.contains(&false)))
 }
 
-/// Runs one kind for many seeds, as many at once as there are processors; says whether all held.
+/// Runs one kind of simulation for many seeds, one process per CPU. Returns whether all passed.
 fn all(run: Run, count: u64, first: u64, longest: &Longest) -> bool {
     let began = Instant::now();
     let (next, broken) = (AtomicU64::new(first), AtomicU64::new(0));
@@ -140,7 +141,7 @@ fn take(next: &AtomicU64, end: u64) -> Option<u64> {
     (seed < end).then_some(seed)
 }
 
-/// Says what broke, if anything did; true if nothing did.
+/// Prints a run's failures, if any. Returns whether it passed.
 fn report(run: Run, seed: u64, output: &Output) -> bool {
     if output.status.success() {
         return true;
@@ -165,7 +166,7 @@ fn child(run: Run, seed: u64) -> Output {
 }
 
 impl Longest {
-    /// Takes the figures out of what a cold start printed.
+    /// Parses the timings from a cold start's output.
     fn note(&self, text: &str) {
         let words: Vec<&str> = text.split_whitespace().collect();
         for pair in words.windows(2) {

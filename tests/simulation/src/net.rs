@@ -1,8 +1,8 @@
-//! A simulated network: datagrams that are late, lost or doubled, streams that keep their order and
-//! are sent again, links that are cut one way or both.
+//! A simulated network. Datagrams may be delayed, lost or duplicated. Streams are ordered and
+//! retransmit. Links can be cut in one or both directions.
 //!
-//! Time goes by ticks. What is sent in one tick arrives in a later one, so computers can be run one
-//! after another within a tick without any of them seeing another's future.
+//! Time advances in ticks. Nothing arrives in the tick in which it was sent, so computers can run
+//! sequentially within a tick without violating causality.
 
 mod dial;
 mod stream;
@@ -24,14 +24,14 @@ pub use stream::SimStream;
 pub const TICK_MS: u64 = 5;
 /// The port of requests and raft between agents.
 const SERVER_PORT: u16 = 8300;
-/// Datagrams that wait at a port; one more is dropped, as by a full socket buffer.
+/// The queue limit per port. Further datagrams are dropped, as with a full socket buffer.
 const DATAGRAMS_MAX: usize = 512;
 
-/// The network; clones are the same one.
+/// The simulated network. Clones share state.
 #[derive(Clone)]
 pub struct Net(Arc<Mutex<Inner>>);
 
-/// What a cut stops.
+/// The traffic that a cut link blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum What {
     /// Everything.
@@ -40,7 +40,7 @@ pub enum What {
     Rpc,
 }
 
-/// How bad the network is.
+/// Network conditions: loss, duplication and latency.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Weather {
     /// Share of datagrams that are lost, and of segments that have to be sent again.
@@ -113,7 +113,7 @@ fn wake(waker: &mut Option<Waker>) {
 }
 
 impl Net {
-    /// A good network without computers.
+    /// Creates an empty, fault-free network.
     pub fn new(rng: StdRng) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             now: 0,
@@ -142,7 +142,7 @@ impl Net {
         self.inner().now
     }
 
-    /// Goes on to a time and delivers what is due by then.
+    /// Advances the clock to `now` and delivers everything that is due.
     pub fn advance(&self, now: u64) {
         let mut inner = self.inner();
         inner.now = now;
@@ -158,12 +158,12 @@ impl Net {
         }
     }
 
-    /// Makes the network better or worse.
+    /// Sets the network conditions.
     pub fn set_weather(&self, weather: Weather) {
         self.inner().weather = weather;
     }
 
-    /// Cuts what goes from one address to another.
+    /// Blocks traffic from one address to another.
     pub fn cut(&self, from: IpAddr, to: IpAddr, what: What) {
         self.inner().cuts.insert((from, to, what));
     }
@@ -194,7 +194,7 @@ impl Net {
         drop::<BTreeMap<SocketAddr, Listening>>(gone);
     }
 
-    /// Says what the DNS name of the servers resolves to at an address.
+    /// Sets what the servers' DNS name resolves to for the computer at `at`.
     pub fn set_view(&self, at: IpAddr, servers: Vec<IpAddr>) {
         self.inner().views.insert(at, servers);
     }
@@ -234,7 +234,7 @@ impl Net {
         }
     }
 
-    /// Takes a datagram that has arrived, or leaves a waker.
+    /// Returns the next datagram, or registers the waker if there is none.
     pub fn receive(&self, at: SocketAddr, waker: &Waker) -> Option<(SocketAddr, Vec<u8>)> {
         let mut inner = self.inner();
         let port = inner.ports.get_mut(&at)?;
@@ -261,7 +261,7 @@ impl Net {
         drop(closed);
     }
 
-    /// Takes a stream that was opened to here, or leaves a waker.
+    /// Accepts a pending connection, or registers the waker if there is none.
     pub fn accept(&self, at: SocketAddr, waker: &Waker) -> Option<(SimStream, SocketAddr)> {
         let mut inner = self.inner();
         let listening = inner.listeners.get_mut(&at)?;

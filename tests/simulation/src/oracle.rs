@@ -16,7 +16,7 @@ use crate::story;
 /// What was seen so far.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// The ledger on each disk, with the count of changes at which it was read.
+    /// Each disk's cached bootstrap record, with the disk's change counter at the time it was read.
     ledgers: BTreeMap<usize, (u64, Ledger)>,
     /// The clusters that a disk of each family was ever a member of.
     clusters: BTreeMap<char, BTreeSet<ClusterId>>,
@@ -44,12 +44,12 @@ impl Oracle {
         self.terms.remove(&at);
     }
 
-    /// The clusters that a family has founded: one, or none yet.
+    /// How many clusters this group of agents has bootstrapped. Must be at most one.
     pub fn clusters(&self, family: char) -> usize {
         self.clusters.get(&family).map_or(0, BTreeSet::len)
     }
 
-    /// Notes a broken rule once.
+    /// Reports a violation unless it was already reported.
     fn broken(&mut self, text: String) {
         if self.told.insert(text.clone()) {
             story::fail(&text);
@@ -106,7 +106,8 @@ impl Oracle {
         }
     }
 
-    /// A vote is on disk before it is given: no member's term goes back, and no term has two leaders.
+    /// Checks that no member's term decreases and no term has two leaders. Both depend on votes
+    /// being persisted before they are sent.
     fn check_term(&mut self, at: usize, computer: &Computer) {
         let cluster = self.ledgers.get(&at).and_then(|(_, l)| l.cluster());
         let stats = computer.with(|node| node.own().stats);

@@ -38,8 +38,8 @@ enum Later {
     Resume(usize),
     Start(usize),
     End(usize),
-    /// Ends the fault-free pause after a `Copy`, whose claim to the node's identity lingers for
-    /// 10 s.
+    /// Resumes fault injection after a `Copy`. The pause is needed because the copy's identity
+    /// conflict lingers for 10 s.
     Rest,
     DiskGood(usize),
     See(usize, Sight),
@@ -101,7 +101,8 @@ impl Season {
         season
     }
 
-    /// Adds a family. Its computers start at random times and gradually appear in each other's DNS.
+    /// Adds the computers of one cluster. They start at random times and gradually appear in each
+    /// other's DNS.
     fn cast(&mut self, family: char, (servers, expect): (u32, u32), clients: u32, seed: u64) {
         let spread = if seed.is_multiple_of(2) {
             1_000

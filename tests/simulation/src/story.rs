@@ -1,4 +1,4 @@
-//! What happened, line by line with its time, and what went wrong.
+//! The timestamped trace of a run, and its failures.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -64,7 +64,7 @@ pub fn has_joined(name: &str) -> bool {
     JOINED.lock().unwrap().contains(name)
 }
 
-/// What broke so far.
+/// The violations recorded so far.
 pub fn failures() -> Vec<String> {
     FAILURES.lock().unwrap().clone()
 }

@@ -30,7 +30,7 @@ const CALM_MS: u64 = 150_000;
 pub struct World {
     /// The network.
     pub net: Net,
-    /// All computers that ever were, by number.
+    /// Every computer created in this run, by index.
     pub computers: Vec<Computer>,
     /// The random generator for fault injection.
     pub rng: StdRng,
@@ -67,7 +67,7 @@ impl World {
         IpAddr::V4(Ipv4Addr::new(10, 0, 0, self.next_ip))
     }
 
-    /// Adds a computer without power; gives its number.
+    /// Adds a powered-off computer and returns its index.
     pub fn add(&mut self, role: Role, ip: IpAddr) -> usize {
         let number = self.computers.len();
         let disk = Disk::new(entropy::rng(100 + number as u64));
@@ -105,7 +105,7 @@ impl World {
         computer.start(&net, &history);
     }
 
-    /// Takes everything off a disk.
+    /// Erases a computer's disk.
     pub fn wipe(&mut self, at: usize) {
         self.computers[at].disk.wipe();
         self.oracle.wiped(at);
@@ -122,12 +122,12 @@ impl World {
             .collect()
     }
 
-    /// Lets the DNS name show all servers of a family at an address.
+    /// Makes DNS return all of a cluster's servers to the computer at `at`.
     pub fn see_all(&self, at: IpAddr, family: char) {
         self.net.set_view(at, self.servers(family));
     }
 
-    /// Lets the DNS name show all servers everywhere.
+    /// Makes DNS return the full server list to every computer.
     pub fn update_views(&self) {
         for computer in &self.computers {
             self.see_all(computer.ip, computer.role.family);
@@ -176,7 +176,7 @@ impl World {
         })
     }
 
-    /// Whether a family is one cluster of all its computers.
+    /// Whether all computers of this group have formed one cluster.
     pub fn is_settled(&self, family: char) -> bool {
         let ours: Vec<&Computer> = self
             .computers

@@ -102,7 +102,7 @@ impl Agent {
         names
     }
 
-    /// The names in the catalogue, sorted; `None` without an answer.
+    /// The node names in the catalogue, sorted; empty if the request fails.
     pub(crate) async fn catalogue(&self) -> Vec<String> {
         let Some((200, body)) = self.try_get("/v1/catalog/nodes").await else {
             return Vec::new();
@@ -114,7 +114,7 @@ impl Agent {
         names.collect()
     }
 
-    /// Waits until this agent's member list has exactly n1 to n, all alive.
+    /// Waits until this agent sees exactly `n` live members.
     pub(crate) async fn sees(&self, n: usize) {
         eventually(&format!("{} sees {n} members", self.addr), || async {
             (self.members(1).await.len() == n).then_some(())

@@ -20,7 +20,7 @@ pub(crate) const OURS: &str = env!("CARGO_BIN_EXE_quorate");
 #[derive(Debug)]
 pub(crate) struct Agent {
     addr: Ipv4Addr,
-    /// The words before the flags: the program, and a command through which it is started.
+    /// The command line before the flags: an optional wrapper command, then the program.
     words: Vec<String>,
     flags: Vec<String>,
     env: Vec<(String, String)>,
@@ -48,8 +48,7 @@ impl Agent {
         Self::launch(vec![OURS.to_owned()], addr, flags, env)
     }
 
-    /// Starts an agent through a command that is replaced by the agent, such as `ip netns exec
-    /// NAME`.
+    /// Starts an agent through a wrapper that execs it, such as `ip netns exec NAME`.
     pub(crate) fn start_through(through: Vec<String>, addr: Ipv4Addr, flags: Vec<String>) -> Self {
         let mut words = through;
         words.push(OURS.to_owned());
@@ -118,7 +117,7 @@ impl Agent {
             .all(|stat| stat.rsplit(") ").next().unwrap().starts_with('T'))
     }
 
-    /// Kills with SIGKILL and waits for the end.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) async fn kill(&mut self) {
         self.child.kill().await.unwrap();
     }
@@ -143,7 +142,7 @@ impl Agent {
         }
     }
 
-    /// Waits for the end, and returns the exit code.
+    /// Waits for the process to exit and returns its exit code.
     pub(crate) async fn ended(&mut self) -> Option<i32> {
         let status = tokio::time::timeout(PATIENCE, self.child.wait()).await;
         status

@@ -1,4 +1,4 @@
-//! Streams: bytes in order, sent again while a link is cut, reset when the other end is gone.
+//! TCP-like streams: ordered, retransmitted while a link is cut, and reset when the peer is gone.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -16,12 +16,12 @@ use super::{Event, Inner, Net, wake};
 const WINDOW_BYTES: usize = 256 << 10;
 /// The largest segment.
 const SEGMENT_BYTES: usize = 64 << 10;
-/// The first pause before a segment is sent again, in milliseconds; it doubles (RFC 6298 has 1 s,
-/// Linux 200 ms).
+/// The initial retransmission timeout in milliseconds, doubled on each retry. Matches Linux; RFC
+/// 6298 specifies 1 s.
 const RESEND_MS: u64 = 200;
-/// The longest such pause.
+/// The maximum retransmission timeout.
 const RESEND_MAX_MS: u64 = 5_000;
-/// How often a segment is sent before the stream is given up.
+/// How many times a segment is sent before the stream fails.
 const SENDS_MAX: u32 = 12;
 
 /// One direction of a stream.
@@ -57,7 +57,7 @@ impl fmt::Debug for SimStream {
 }
 
 impl Inner {
-    /// Segments of a pipe arrive, or are sent again.
+    /// Delivers or retransmits a pipe's segments.
     pub(super) fn segment(&mut self, number: u64) {
         loop {
             let now = self.now;
@@ -107,7 +107,7 @@ impl Inner {
         }
     }
 
-    /// The writer of a pipe learns that the other end is gone, and so does its reading half.
+    /// Resets both directions of a stream whose peer is gone.
     fn reset(&mut self, number: u64) {
         // A stream's two pipes have consecutive numbers; the first may be even or odd.
         let twin = self.twin(number);

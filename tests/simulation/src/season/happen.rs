@@ -6,7 +6,7 @@ use super::kinds::Kind;
 use super::{Later, Season};
 use crate::net::{TICK_MS, Weather, What};
 
-/// How long a power cut waits for a write that it can hit, at most, in milliseconds.
+/// The longest that a power cut waits for a write to interrupt, in milliseconds.
 const STRIKE_MS: u64 = 400;
 /// How long a `LongCut` lasts, in milliseconds: long enough for each side to declare the other
 /// failed and forget it.
@@ -17,7 +17,7 @@ impl Season {
         self.world.now + self.world.rng.random_range(least..=most)
     }
 
-    /// The computers that run, without copies.
+    /// The running computers, excluding those with a copied disk.
     fn running(&self) -> Vec<usize> {
         let all = self.world.computers.iter().enumerate();
         all.filter(|(_, c)| c.is_on() && !c.is_paused() && !c.is_copy)
@@ -30,7 +30,7 @@ impl Season {
         self.later.iter().all(|(_, l)| matches!(l, Later::See(..)))
     }
 
-    /// A computer's family is one cluster of all its servers.
+    /// Whether this computer's cluster has formed and includes all its servers.
     fn is_whole(&self, at: usize) -> bool {
         self.world.is_whole(self.world.computers[at].role.family)
     }
@@ -233,7 +233,7 @@ impl Season {
         self.later.push((until, Later::Start(at)));
     }
 
-    /// Gives the address of one computer to another one of the other family.
+    /// Reassigns a computer's address to a computer of the other cluster.
     fn reuse(&mut self, at: usize) {
         let family = self.world.computers[at].role.family;
         let others: Vec<usize> = self

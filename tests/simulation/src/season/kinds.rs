@@ -24,9 +24,9 @@ pub(super) const KINDS: [Kind; 17] = [
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Two groups that do not hear each other.
+    /// Two groups cannot reach each other.
     Partition,
-    /// Two groups that do not hear each other for longer than a failed member is kept.
+    /// A partition that lasts until each side has reaped the other's members.
     LongCut,
     /// One computer can send but not receive, or the reverse.
     OneWay,
@@ -52,7 +52,7 @@ pub(super) enum Kind {
     MoveAll,
     /// A copy of a disk is started elsewhere.
     Copy,
-    /// An address of one family is given to a computer of another.
+    /// An address is reassigned to a computer of the other cluster.
     Reuse,
     /// A disk is slow, or full for a while.
     DiskTrouble,
