@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use super::cloud::{Cloud, Play};
 use super::ec2::Fault;
 use super::{THREE, ask, io, query, shown, three};
-use crate::{Environment, FakeDns, Io, Kind, Limits, Query, Retry, resolve, resolve_within};
+use crate::{Environment, FakeDns, Io, Kind, Limits, Retry, resolve, resolve_within};
 
 const fn error(status: u16, code: &'static str) -> Fault {
     Fault::Error {
@@ -287,12 +288,14 @@ async fn no_one_at_the_endpoint_is_unavailable() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_that_is_nobodys_is_unavailable_and_worth_another_try() {
-    let text = "provider=aws tag_key=role tag_value=server endpoint=http://ec2.invalid";
-    let error = resolve(&Query::parse(text).unwrap(), &io())
-        .await
-        .unwrap_err();
+    // The HTTP client reports an unknown host as a failed connection. Simulate that failure, so
+    // that no query reaches the system's resolver.
+    let cloud = Cloud::new(|_request| Play::Refuse);
+    let keys = "region=eu-west-1 endpoint=http://ec2.invalid";
+    let error = cloud.ask(keys).await.unwrap_err();
+    assert_eq!(cloud.asked()[0].host(), "ec2.invalid");
     assert_eq!(
         (error.kind(), error.retry()),
         (Kind::Unavailable, Retry::Backoff),
