@@ -52,7 +52,6 @@ const PAGE: &str = "100";
 /// The prefix of tags that the vendor itself adds. The API cannot filter by them.
 const SYSTEM_TAG_PREFIX: &str = "acs:";
 
-/// The provider `aliyun`.
 #[derive(Debug)]
 pub(crate) struct Aliyun;
 
@@ -86,15 +85,12 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     // The host contains the region, which may first have to be read from the machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
     let account = Account::find(&rest, Cloud::Alibaba).await?;
-    let rest = match lookup.query.value("endpoint") {
-        Some(_given) => rest,
-        None => rest.at(&format!("https://ecs.{}.aliyuncs.com", account.region))?,
-    };
+    let host = format!("https://ecs.{}.aliyuncs.com", account.region);
+    let rest = rest.at(lookup.query.value("endpoint").unwrap_or(&host))?;
     let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
-    let region = account.region.clone();
     let rest = rest.signed_by(sign::Acs3(account.pair));
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
-    let first = list(&rest, &region, tag);
+    let first = list(&rest, &account.region, tag);
     let mut pages = Pages::new(&rest, OPERATION);
     let mut page: reply::Page = first.json().await?;
     loop {

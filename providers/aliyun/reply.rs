@@ -22,7 +22,6 @@ pub(super) struct List {
     pub(super) instance: Vec<Machine>,
 }
 
-/// An instance.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Machine {

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::SystemTime;
 
 use reqwest::Url;
-use reqwest::header::{AUTHORIZATION, HeaderName, HeaderValue};
+use reqwest::header::HeaderValue;
 
 use super::OPERATION;
 use crate::auth::{self, Signer, hmac_sha256, sha256};
@@ -42,9 +42,9 @@ impl Signer for Acs3 {
         }
         let method = request.method.as_str();
         let pass = authorization(&self.0, [method, request.url.path(), &query], &headers);
-        let own = headers.iter().skip(1);
-        let own = own.map(|(name, value)| (HeaderName::from_static(name), *value));
-        for (name, value) in own.chain([(AUTHORIZATION, pass.as_str())]) {
+        headers.push(("authorization", &pass));
+        // Skip `host`, which the HTTP client sets.
+        for (name, value) in headers.into_iter().skip(1) {
             if let Ok(value) = HeaderValue::from_str(value) {
                 request.headers.insert(name, value);
             }

@@ -31,11 +31,13 @@ fn behavior() -> BehaviorVersion {
 /// Regions and credentials for one lookup.
 #[derive(Debug)]
 pub(super) struct Account {
-    transport: Transport,
-    shared: SdkConfig,
-    regions: Vec<String>,
+    pub(super) transport: Transport,
+    /// The configuration from which the SDK's clients are built.
+    pub(super) shared: SdkConfig,
+    /// The regions to search; at least one.
+    pub(super) regions: Vec<String>,
     /// Where the region came from; `None` if it is in the query.
-    origin: Option<&'static str>,
+    pub(super) origin: Option<&'static str>,
     role: Option<Role>,
     current: Mutex<Current>,
 }
@@ -70,7 +72,6 @@ impl Account {
         };
         let role = settings.role.clone();
         let credentials = credentials(&transport, &shared, &regions, role.as_ref()).await?;
-        let is_renewed = false;
         Ok(Self {
             transport,
             shared,
@@ -79,28 +80,9 @@ impl Account {
             role,
             current: Mutex::new(Current {
                 credentials,
-                is_renewed,
+                is_renewed: false,
             }),
         })
-    }
-
-    /// The regions to search; at least one.
-    pub(super) fn regions(&self) -> &[String] {
-        &self.regions
-    }
-
-    /// Where the region came from; `None` if it is in the query.
-    pub(super) const fn origin(&self) -> Option<&'static str> {
-        self.origin
-    }
-
-    pub(super) const fn transport(&self) -> &Transport {
-        &self.transport
-    }
-
-    /// The SDK's configuration, for its clients.
-    pub(super) const fn shared(&self) -> &SdkConfig {
-        &self.shared
     }
 
     pub(super) async fn credentials(&self) -> Credentials {
@@ -165,10 +147,17 @@ async fn from_process(
         let provider = WebIdentityTokenCredentialsProvider::builder().configure(&config);
         loader = loader.credentials_provider(provider.build());
     }
-    let found = timeout(transport.left() / SHARE, loader.load()).await;
-    found.map_err(|_elapsed| {
-        let error = ResolveError::new(Kind::Timeout, NAME, LOAD);
-        error.with("hint", HOP_LIMIT_HINT)
+    with_timeout(transport, Box::pin(loader.load())).await
+}
+
+/// Runs a step of the SDK's credential chain, which may hang on the metadata service.
+async fn with_timeout<T>(
+    transport: &Transport,
+    step: impl Future<Output = T>,
+) -> Result<T, ResolveError> {
+    let outcome = timeout(transport.left() / SHARE, step).await;
+    outcome.map_err(|_elapsed| {
+        ResolveError::new(Kind::Timeout, NAME, LOAD).with("hint", HOP_LIMIT_HINT)
     })
 }
 
@@ -207,11 +196,7 @@ async fn credentials(
             "neither the query nor the environment has a key pair",
         ));
     };
-    let own = timeout(transport.left() / SHARE, provider.provide_credentials()).await;
-    let own = own.map_err(|_elapsed| {
-        let error = ResolveError::new(Kind::Timeout, NAME, LOAD);
-        error.with("hint", HOP_LIMIT_HINT)
-    })?;
+    let own = with_timeout(transport, provider.provide_credentials()).await?;
     let own = own.map_err(|error| failure::credentials(&error, transport.has_timed_out()))?;
     match (role, regions.first()) {
         (Some(role), Some(region)) => role::assume(transport, shared, role, region, own).await,

@@ -66,11 +66,8 @@ impl Chain {
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, ConnectorError> {
         let mut request = Signed::from_sdk(request).map_err(internal)?;
-        if request
-            .headers
-            .get(TOKEN)
-            .is_some_and(|token| token == NO_TOKEN)
-        {
+        let token = request.headers.get(TOKEN);
+        if token.is_some_and(|token| token == NO_TOKEN) {
             request.headers.remove(TOKEN);
         }
         let variables = self.transport.lookup().io.environment();
@@ -102,22 +99,16 @@ impl Chain {
     }
 
     async fn once(&self, request: Signed) -> Result<Reply, ConnectorError> {
-        let Signed {
-            method,
-            url,
-            headers,
-            body,
-        } = request;
         let lookup = self.transport.lookup();
         let mut route = options::route(lookup).await.map_err(internal)?;
-        if is_local(&url) {
+        if is_local(&request.url) {
             (route.https_proxy, route.http_proxy) = (None, None);
         }
         let sent = lookup.io.http().send(Request {
-            method,
-            url,
-            headers,
-            body,
+            method: request.method,
+            url: request.url,
+            headers: request.headers,
+            body: request.body,
             body_bytes_max: BODY_BYTES_MAX,
             route: Arc::new(route),
         });

@@ -53,15 +53,9 @@ impl Clock {
         if skew.unwrap_or_else(|error| error.duration()) <= SKEW_MIN {
             return;
         }
-        let offset = match date.duration_since(own) {
-            Ok(ahead) => Offset {
-                ahead,
-                ..Offset::default()
-            },
-            Err(error) => Offset {
-                behind: error.duration(),
-                ..Offset::default()
-            },
+        let offset = Offset {
+            ahead: date.duration_since(own).unwrap_or_default(),
+            behind: own.duration_since(date).unwrap_or_default(),
         };
         *self.offset.lock().unwrap_or_else(PoisonError::into_inner) = offset;
     }

@@ -18,7 +18,6 @@ use super::guard::EndsWith;
 use super::regions::Part;
 use super::{failure, instances};
 
-/// The name of the call.
 pub(super) const OPERATION: &str = "DescribeInstances";
 
 /// The highest `MaxResults` that the API accepts.
@@ -78,7 +77,7 @@ async fn page(
 
 /// The SDK's client. It does not retry, because [`super::transport`] does.
 fn client(part: &Part<'_>, credentials: &Credentials) -> Client {
-    let shared = part.account.shared();
+    let shared = &part.account.shared;
     let mut builder = config::Builder::from(shared)
         .region(Region::new(part.region.to_owned()))
         .credentials_provider(credentials.clone())

@@ -45,7 +45,6 @@ use crate::{
 use account::Account;
 use settings::Settings;
 
-/// The name of the provider.
 const NAME: &str = "aws";
 
 const ABOUT: About = About {
@@ -55,7 +54,6 @@ const ABOUT: About = About {
     link: "https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html",
 };
 
-/// The provider `aws`.
 #[derive(Debug)]
 pub(crate) struct Aws;
 
@@ -93,11 +91,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let settings =
         Settings::from_query(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
     let account = Account::open(&settings, lookup).await?;
-    if let Some(origin) = account.origin() {
-        lookup.io.searched(&format!(
-            "region {} (from {origin})",
-            account.regions().join(", ")
-        ));
+    if let Some(origin) = account.origin {
+        let place = format!("region {} (from {origin})", account.regions.join(", "));
+        lookup.io.searched(&place);
     }
     regions::read(&account, &settings, seen).await
 }

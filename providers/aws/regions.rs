@@ -33,14 +33,14 @@ pub(super) async fn read(
     settings: &Settings,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
-    let transport = account.transport();
+    let transport = &account.transport;
     let part = |region, transport| Part {
         account,
         settings,
         region,
         transport,
     };
-    if let [only] = account.regions() {
+    if let [only] = account.regions.as_slice() {
         return one(part(only, transport.clone()), seen).await;
     }
     let time = transport.left() / 10 * TENTHS;
@@ -52,16 +52,13 @@ pub(super) async fn read(
             (region, found, outcome)
         }
     };
-    let mut all: FuturesUnordered<_> = account.regions().iter().map(|name| of(name)).collect();
+    let mut all: FuturesUnordered<_> = account.regions.iter().map(|name| of(name)).collect();
     let mut absent = None;
     let mut is_there = false;
     while let Some((region, found, outcome)) = all.next().await {
         let error = outcome.err();
         let is_absent = error.as_ref().is_some_and(ecs::is_absent);
-        if error
-            .as_ref()
-            .is_none_or(|error| error.kind() != Kind::Answer)
-        {
+        if error.as_ref().map(ResolveError::kind) != Some(Kind::Answer) {
             seen.instances.extend(found.instances);
             seen.gaps.extend(found.gaps);
         }

@@ -96,11 +96,10 @@ fn wrong(key: &'static str, why: impl Into<String>) -> QueryError {
 
 fn service(query: &Query) -> Result<Service, QueryError> {
     let is_ecs = query.value("service") == Some("ecs");
-    let foreign = ["ecs_cluster", "ecs_family"].into_iter();
-    let mut foreign = foreign.filter(|key| query.value(key).is_some());
-    match foreign.next() {
-        Some(key) if !is_ecs => return Err(wrong(key, "needs `service=ecs`")),
-        _ => {}
+    for key in ["ecs_cluster", "ecs_family"] {
+        if !is_ecs && query.value(key).is_some() {
+            return Err(wrong(key, "needs `service=ecs`"));
+        }
     }
     if is_ecs && query.value("addr_type") == Some("public_v4") {
         let why = "is not `public_v4` with `service=ecs`, which does not tell it";

@@ -233,20 +233,12 @@ impl HttpClient for Calls {
 
 impl HttpConnector for Calls {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let Self {
-            transport,
-            operation,
-        } = self.clone();
+        let (transport, operation) = (self.transport.clone(), self.operation);
+        let failed = |error: ResolveError| ConnectorError::other(Box::new(error), None);
         HttpConnectorFuture::new(async move {
-            let sent = async {
-                to_sdk(
-                    transport
-                        .send(operation, Signed::from_sdk(request)?)
-                        .await?,
-                )
-            };
-            let sent: Result<HttpResponse, ResolveError> = sent.await;
-            sent.map_err(|error| ConnectorError::other(Box::new(error), None))
+            let request = Signed::from_sdk(request).map_err(failed)?;
+            let reply = transport.send(operation, request).await;
+            reply.and_then(to_sdk).map_err(failed)
         })
     }
 }

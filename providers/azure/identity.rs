@@ -147,7 +147,7 @@ async fn ask(
             server.with_header("authorization", &key)
         }
     };
-    login::read(rest, ASK, &call(&server, url, &query)).await
+    login::read(ASK, &call(&server, url, &query)).await
 }
 
 fn call<'r>(server: &'r Rest<'_>, url: &Url, query: &[(&str, &str)]) -> Call<'r> {

@@ -90,10 +90,8 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
         let machine = found.machines.get(&id);
         let mut instance = describe(machine, &nics);
         let is_tagged = add_nics(&nics, settings, &found.public, &mut instance)?;
-        let has_machine = machine.is_some()
-            || nics
-                .iter()
-                .any(|nic| nic.properties.virtual_machine.is_some());
+        let is_attached = |nic: &Nic| nic.properties.virtual_machine.is_some();
+        let has_machine = machine.is_some() || nics.iter().any(is_attached);
         instance.dropped = match &instance.state {
             _ if !is_tagged => Some("lacks the tag".to_owned()),
             _ if !has_machine => Some("is an interface without a machine".to_owned()),
@@ -199,15 +197,8 @@ fn add_addresses(
 
 /// Ids and names of a subnet and its network.
 fn networks(subnet: &str) -> Vec<String> {
-    let mut names = vec![subnet.to_owned()];
-    let mut parts = subnet.rsplit('/');
-    names.extend(parts.next().map(str::to_owned));
     let network = subnet.rsplit_once("/subnets/").map(|(network, _)| network);
-    names.extend(network.map(str::to_owned));
-    names.extend(
-        network
-            .and_then(|id| id.rsplit('/').next())
-            .map(str::to_owned),
-    );
-    names
+    let ids = std::iter::once(subnet).chain(network);
+    let names = ids.flat_map(|id| [id, id.rsplit('/').next().unwrap_or(id)]);
+    names.map(str::to_owned).collect()
 }

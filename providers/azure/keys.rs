@@ -41,7 +41,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "power states that count, separated by commas, or `any`; default: `running`",
     )
-    .checked(check_status),
+    .checked(|list| check_words(list, STATES, Some("any"))),
     Key::optional(
         "subscription_id",
         "subscriptions, separated by commas; default: `ARM_SUBSCRIPTION_ID`, that of the machine",
@@ -192,10 +192,6 @@ pub(super) fn check_subscriptions(text: &str) -> Result<(), String> {
         Some(one) => Err(format!("is a list of subscription ids, not `{one}`")),
         None => Ok(()),
     }
-}
-
-fn check_status(text: &str) -> Result<(), String> {
-    check_words(text, STATES, Some("any"))
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ async fn client_credentials(
     ];
     form.extend_from_slice(proof);
     let call = server.post(LOG_IN, &path).form(&form);
-    read(rest, LOG_IN, &call).await
+    read(LOG_IN, &call).await
 }
 
 async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> {
@@ -96,18 +96,13 @@ async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> 
 }
 
 /// Sends the request for a token.
-pub(super) async fn read(
-    rest: &Rest<'_>,
-    operation: &'static str,
-    call: &Call<'_>,
-) -> Result<Secret, ResolveError> {
+pub(super) async fn read(operation: &'static str, call: &Call<'_>) -> Result<Secret, ResolveError> {
     let reply = call.send().await?;
+    let error = call.rest().error(Kind::Answer, operation);
     // Discard the parse error, because it could quote the token.
     match serde_json::from_slice::<Token>(&reply.body) {
         Ok(token) if !token.access_token.is_empty() => Ok(Secret::new(token.access_token)),
-        _ => Err(rest
-            .error(Kind::Answer, operation)
-            .with("reply", "no token")),
+        _ => Err(error.with("reply", "no token")),
     }
 }
 

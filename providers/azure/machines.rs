@@ -68,7 +68,6 @@ pub(super) async fn all(session: &Session, subscription: &str) -> Result<Machine
     let mut machines = Machines::new();
     transport::pages(session, ALL, list, |page| {
         machines.extend(page.value.into_iter().filter_map(machine));
-        Ok(())
     })
     .await?;
     Ok(machines)
@@ -89,7 +88,6 @@ pub(super) async fn add_power(
                 known.state = told.state;
             }
         }
-        Ok(())
     })
     .await
 }
@@ -126,7 +124,7 @@ pub(super) async fn of_set(
 ) -> Result<Found, ResolveError> {
     let below = format!("subscriptions/{subscription}/resourceGroups/{group}/providers");
     let path = format!("{below}/Microsoft.Compute/virtualMachineScaleSets/{set}");
-    let url = session.url(&path, &[("api-version", VERSION)]).await?;
+    let url = session.url(&path, VERSION).await?;
     let compute = session.share(2);
     let mode = match compute.json::<Set>(GET_SET, &url).await {
         Err(error) if is_absent(&error) => return Err(error),
@@ -141,13 +139,8 @@ pub(super) async fn of_set(
         found.is_of_machines = true;
         return Ok(found);
     }
-    let nics = nics::list(
-        session,
-        &format!("{path}/networkInterfaces"),
-        nics::SET_VERSION,
-        seen,
-    )
-    .await?;
+    let nics = format!("{path}/networkInterfaces");
+    let nics = nics::list(session, &nics, nics::SET_VERSION, seen).await?;
     // Only scale sets in uniform mode list interfaces, so finding any rules out flexible mode.
     let has_nics = !nics.is_empty();
     let mut found = Found::new(nics, format!("{path}/publicipaddresses"));
@@ -190,7 +183,6 @@ async fn of_flexible(
         };
         let members = page.value.into_iter().filter(is_member);
         machines.extend(members.filter_map(machine));
-        Ok(())
     })
     .await?;
     Ok(machines)
@@ -215,7 +207,6 @@ async fn of_uniform(
             let statuses = view.map(|view| view.statuses).unwrap_or_default();
             known(one.resource, &one.zones, &statuses)
         }));
-        Ok(())
     })
     .await?;
     Ok(machines)

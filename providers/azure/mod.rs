@@ -35,7 +35,6 @@ use keys::{Settings, Wanted};
 use session::Session;
 use subscriptions::Subscriptions;
 
-/// The name of the provider.
 const NAME: &str = "azure";
 
 const ABOUT: About = About {
@@ -45,7 +44,6 @@ const ABOUT: About = About {
     link: "https://learn.microsoft.com/rest/api/compute/virtual-machines/list-all",
 };
 
-/// The provider `azure`.
 #[derive(Debug)]
 pub(crate) struct Azure;
 

@@ -34,7 +34,6 @@ pub(super) struct Id {
     pub(super) id: String,
 }
 
-/// An interface.
 #[derive(Debug, Deserialize)]
 pub(super) struct Nic {
     pub(super) id: String,
@@ -137,7 +136,7 @@ async fn read<T: DeserializeOwned>(
 ) -> Result<(), ResolveError> {
     let rest = session.rest().await?;
     let mut pages = Pages::new(&rest, operation);
-    let mut url = session.url(path, &[("api-version", version)]).await?;
+    let mut url = session.url(path, version).await?;
     loop {
         let page: List<T> = session.json(operation, &url).await?;
         all.extend(page.value);

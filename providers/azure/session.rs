@@ -101,18 +101,11 @@ impl Session {
         Ok(token)
     }
 
-    /// The URL of a path below the base URL, with a query string.
-    pub(super) async fn url(
-        &self,
-        path: &str,
-        query: &[(&str, &str)],
-    ) -> Result<Url, ResolveError> {
+    /// The URL of a resource, for one version of the API.
+    pub(super) async fn url(&self, path: &str, version: &str) -> Result<Url, ResolveError> {
         let rest = self.rest().await?;
         let call = rest.get("find the endpoint", path);
-        let call = query
-            .iter()
-            .fold(call, |call, (name, value)| call.query(name, value));
-        Ok(call.url().clone())
+        Ok(call.query("api-version", version).url().clone())
     }
 
     /// Sends a request, and parses the response as JSON.
@@ -152,14 +145,9 @@ impl Session {
         token: &Secret,
     ) -> Result<Reply, ResolveError> {
         // Lift the page limit, which callers enforce. `Pages` below only checks the URL's origin.
-        let alone = Self {
-            limits: Limits {
-                pages: usize::MAX,
-                ..self.limits
-            },
-            ..self.clone()
-        };
-        let rest = alone.rest().await?.with_bearer(token);
+        let mut unlimited = self.clone();
+        unlimited.limits.pages = usize::MAX;
+        let rest = unlimited.rest().await?.with_bearer(token);
         let mut pages = Pages::new(&rest, operation);
         pages.follow(url.as_str())?.send().await
     }

@@ -53,7 +53,7 @@ pub(super) async fn pages<P: Page>(
     session: &Session,
     operation: &'static str,
     mut stream: impl Stream<Item = Result<P, Error>> + Unpin,
-    mut each: impl FnMut(P) -> Result<(), ResolveError>,
+    mut each: impl FnMut(P),
 ) -> Result<(), ResolveError> {
     let rest = session.rest().await?;
     let mut pages = Pages::new(&rest, operation);
@@ -62,7 +62,7 @@ pub(super) async fn pages<P: Page>(
         if let Some(next) = page.next().filter(|next| !next.is_empty()) {
             pages.turn(next)?;
         }
-        each(page)?;
+        each(page);
     }
     Ok(())
 }

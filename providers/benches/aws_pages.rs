@@ -109,12 +109,8 @@ fn document(from: usize, to: usize, next: Option<usize>) -> String {
     let (model, _) = rest.split_once("\n    </item>").unwrap_or((rest, ""));
     let mut text = head.to_owned();
     for number in from..to {
-        let ip = format!(
-            "10.{}.{}.{}",
-            number >> 16,
-            (number >> 8) & 255,
-            number & 255
-        );
+        let [.., high, middle, low] = number.to_be_bytes();
+        let ip = format!("10.{high}.{middle}.{low}");
         let one = model
             .replace("10.0.0.1", &ip)
             .replace("i-01", &format!("i-{number:017x}"));

@@ -26,7 +26,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states that count, separated by commas: `active` (default), `new`, `off`, `archive`",
     )
-    .checked(check_status),
+    .checked(|list| check_words(list, STATES, None)),
     Key::optional(
         "tag_name",
         "tag of the droplets; empty takes every droplet of the account",
@@ -63,8 +63,4 @@ impl<'a> Wanted<'a> {
         let is_wanted = self.status.split(',').any(|wanted| wanted.trim() == status);
         (!is_wanted).then(|| format!("is {status}"))
     }
-}
-
-fn check_status(list: &str) -> Result<(), String> {
-    check_words(list, STATES, None)
 }

@@ -34,7 +34,6 @@ const OPERATION: &str = "list droplets";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "200";
 
-/// The provider `digitalocean`.
 #[derive(Debug)]
 pub(crate) struct DigitalOcean;
 
@@ -78,7 +77,7 @@ impl Provider for DigitalOcean {
             let mut call = tagged(first);
             loop {
                 let page: response::Page = call.json().await?;
-                let next = page.next().map(str::to_owned);
+                let next = page.links.and_then(response::Links::next);
                 let droplets = page.droplets.into_iter().map(|one| one.instance(wanted));
                 seen.instances
                     .extend(droplets.map(|one| group::within(members.as_deref(), one)));

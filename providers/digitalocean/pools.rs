@@ -29,10 +29,7 @@ struct Member {
 
 impl<T> Page<T> {
     fn split(self) -> (Vec<T>, Option<String>) {
-        (
-            self.droplets,
-            self.links.as_ref().and_then(Links::next).map(str::to_owned),
-        )
+        (self.droplets, self.links.and_then(Links::next))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{Address, Instance};
 #[derive(Debug, Deserialize)]
 pub(super) struct Page {
     pub(super) droplets: Vec<Droplet>,
-    links: Option<Links>,
+    pub(super) links: Option<Links>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -28,7 +28,6 @@ struct PageLinks {
     next: Option<String>,
 }
 
-/// A droplet.
 #[derive(Debug, Deserialize)]
 pub(super) struct Droplet {
     id: u64,
@@ -58,21 +57,10 @@ struct Network {
     kind: Option<String>,
 }
 
-impl Page {
-    /// The link to the next page; `None` on the last one.
-    pub(super) fn next(&self) -> Option<&str> {
-        self.links.as_ref()?.next()
-    }
-}
-
 impl Links {
     /// The link to the next page; `None` on the last one.
-    pub(super) fn next(&self) -> Option<&str> {
-        self.pages
-            .as_ref()?
-            .next
-            .as_deref()
-            .filter(|link| !link.is_empty())
+    pub(super) fn next(self) -> Option<String> {
+        self.pages?.next.filter(|link| !link.is_empty())
     }
 }
 
@@ -90,6 +78,7 @@ impl Droplet {
             .flatten()
             .flatten();
         let vpc = self.vpc_uuid.as_deref();
+        let tags = self.tags.into_iter().flatten();
         Instance {
             id: Some(self.id.to_string()),
             zone: region,
@@ -97,12 +86,7 @@ impl Droplet {
             state: Some(status),
             // A tag is a single word. A colon in it is a convention and does not separate name and
             // value.
-            tags: self
-                .tags
-                .into_iter()
-                .flatten()
-                .map(|tag| (tag, String::new()))
-                .collect(),
+            tags: tags.map(|tag| (tag, String::new())).collect(),
             addresses: all.filter_map(|network| network.address(vpc)).collect(),
             dropped,
             ..Instance::from_call(OPERATION)
@@ -118,9 +102,6 @@ impl Network {
             return Some(Address::public(ip));
         }
         let address = Address::private(ip);
-        Some(match vpc {
-            Some(vpc) => address.in_network(vpc),
-            None => address,
-        })
+        Some(vpc.into_iter().fold(address, Address::in_network))
     }
 }

@@ -43,7 +43,6 @@ const KEYS: &[Key] = &[
 
 const OPERATION: &str = "list-instances";
 
-/// The provider `exoscale`.
 #[derive(Debug)]
 pub(crate) struct Exoscale;
 

@@ -57,11 +57,6 @@ pub(super) struct User {
     token_uri: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct Token {
-    access_token: String,
-}
-
 impl Source {
     /// Finds the first of these: the configured file, `gcloud`'s credentials file, the metadata
     /// server.
@@ -80,8 +75,7 @@ impl Source {
         // The user did not configure this file, so ignore read errors. They occur, for example,
         // when `HOME` belongs to another user.
         let file = open(lookup, &path).await;
-        let found = file.ok().map(|file| parse(&path, &file)).transpose()?;
-        Ok(found.unwrap_or(Self::Machine))
+        file.map_or(Ok(Self::Machine), |file| parse(&path, &file))
     }
 
     /// The project id from the credentials file, if it has one.
@@ -164,14 +158,10 @@ async fn refresh(user: &User, rest: &Rest<'_>) -> Result<Secret, ResolveError> {
         let cause = "the refresh token is not accepted; log in again";
         return Err(error(Kind::Credentials).with("cause", cause));
     }
-    let token = match reply.status {
-        200 => serde_json::from_slice::<Token>(&reply.body).ok(),
-        _ => None,
-    };
-    match token.filter(|token| !token.access_token.is_empty()) {
-        Some(token) => Ok(Secret::new(token.access_token)),
-        None => Err(error(Kind::Answer)
+    let token = metadata::parse_token(&reply).filter(|_| reply.status == 200);
+    token.ok_or_else(|| {
+        error(Kind::Answer)
             .with("status", &reply.status.to_string())
-            .with("reply", "no token")),
-    }
+            .with("reply", "no token")
+    })
 }

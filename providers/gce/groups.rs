@@ -18,19 +18,8 @@ use super::session::Session;
 const FIND: &str = "instanceGroupManagers.aggregatedList";
 const LIST: &str = "instanceGroupManagers.listManagedInstances";
 
-/// The instances of a group, by zone and name.
-#[derive(Debug, Default)]
-pub(super) struct Members(HashSet<(String, String)>);
-
-impl Members {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn has(&self, zone: &str, name: &str) -> bool {
-        self.0.contains(&(zone.to_owned(), name.to_owned()))
-    }
-}
+/// The zone and name of each instance in a managed instance group.
+pub(super) type Members = HashSet<(String, String)>;
 
 /// A page of a group's instances. An empty group returns `{}`, so no field can be required. Unknown
 /// fields are rejected instead, so that unrelated JSON is not mistaken for an empty group.
@@ -107,8 +96,8 @@ async fn add(
     group: &str,
     members: &mut Members,
 ) -> Result<(), ResolveError> {
-    let first = session.rest().clone();
-    let wrong = |what: &str| first.error(Kind::Answer, LIST).with("reply", what);
+    let rest = session.rest();
+    let wrong = |what: &str| rest.error(Kind::Answer, LIST).with("reply", what);
     let place = match scope.split_once('/') {
         Some((kind @ ("zones" | "regions"), name)) => format!("{kind}/{}", escape(name)),
         _ => return Err(wrong("a group that is in no zone or region")),
@@ -116,7 +105,7 @@ async fn add(
     let group = escape(group);
     let path = format!("{place}/instanceGroupManagers/{group}/listManagedInstances");
     let path = session.path(&path);
-    let mut pages = Pages::new(&first, LIST);
+    let mut pages = Pages::new(rest, LIST);
     let mut token = String::new();
     loop {
         let page: Page = session
@@ -137,7 +126,7 @@ async fn add(
             let member = managed
                 .place()
                 .ok_or_else(|| wrong("an instance without a zone"))?;
-            members.0.insert(member);
+            members.insert(member);
         }
         token = page.next_page_token.unwrap_or_default();
         if token.is_empty() {

@@ -150,9 +150,10 @@ pub(super) fn instance(
         let tags = machine.tags.items.join(",");
         instance.tags.insert("tags.items".to_owned(), tags);
     }
-    let why = if !settings.takes_zone(zone) {
+    let member = (zone.to_owned(), machine.name.clone());
+    instance.dropped = if !settings.takes_zone(zone) {
         Some(format!("is in {zone}, which `zone_pattern` leaves out"))
-    } else if members.is_some_and(|members| !members.has(zone, &machine.name)) {
+    } else if members.is_some_and(|members| !members.contains(&member)) {
         Some("is not in the instance group".to_owned())
     } else if let Some(tag) = lacks {
         Some(format!("does not have exactly the tag `{tag}`"))
@@ -163,7 +164,6 @@ pub(super) fn instance(
     };
     instance.name = Some(machine.name);
     instance.state = Some(machine.status);
-    instance.dropped = why;
     Ok(instance)
 }
 

@@ -40,13 +40,13 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states of an instance that count, separated by commas, or `any`; default: `RUNNING`",
     )
-    .checked(check_status),
+    .checked(|list| check_words(list, STATES, Some("any"))),
     Key::optional("tag_value", "network tag to match").checked(check_text),
     Key::optional(
         "zone_pattern",
         "regular expression that matches the whole name of a zone; default: all zones",
     )
-    .checked(check_pattern),
+    .checked(|text| anchored(text).map(drop)),
 ];
 
 /// The states of an instance
@@ -70,7 +70,7 @@ const STATES: &[&str] = &[
 const NAME_CHARS_MAX: usize = 63;
 
 /// Maximum length of a project id. It leaves room for a domain prefix.
-const PROJECT_CHARS_MAX: usize = 3 * NAME_CHARS_MAX;
+pub(super) const PROJECT_CHARS_MAX: usize = 3 * NAME_CHARS_MAX;
 
 /// The settings of a validated query.
 #[derive(Debug, Clone)]
@@ -94,12 +94,8 @@ impl Settings {
                        says which instances are meant";
             return Err(query.refusal("tag_value", why));
         }
-        let zones = match query.value("zone_pattern") {
-            Some(pattern) => {
-                Some(anchored(pattern).map_err(|why| query.refusal("zone_pattern", why))?)
-            }
-            None => None,
-        };
+        let zones = query.value("zone_pattern").map(anchored).transpose();
+        let zones = zones.map_err(|why| query.refusal("zone_pattern", why))?;
         let states = match query.value("status") {
             None => vec!["RUNNING".to_owned()],
             Some("any") => Vec::new(),
@@ -173,10 +169,6 @@ fn anchored(pattern: &str) -> Result<Regex, String> {
     parsed.map_err(|error| format!("is not a regular expression: {error}"))
 }
 
-fn check_pattern(text: &str) -> Result<(), String> {
-    anchored(text).map(drop)
-}
-
 fn check_text(text: &str) -> Result<(), String> {
     let is_text = text.chars().count() <= NAME_CHARS_MAX && !text.chars().any(char::is_control);
     if is_text {
@@ -213,10 +205,6 @@ fn check_project(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err("is a project id such as `my-project-1`, not its title".to_owned())
-}
-
-fn check_status(text: &str) -> Result<(), String> {
-    check_words(text, STATES, Some("any"))
 }
 
 #[cfg(test)]

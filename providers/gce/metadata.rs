@@ -9,6 +9,8 @@ use serde::Deserialize;
 
 use crate::{Kind, Reply, ResolveError, Rest, Secret};
 
+use super::keys::PROJECT_CHARS_MAX;
+
 /// The server's name within Google's cloud.
 const HOST: &str = "metadata.google.internal";
 
@@ -21,9 +23,6 @@ const TIMEOUT_DIVISOR: u32 = 3;
 
 const PROJECT: &str = "ask the metadata server for the project";
 const TOKEN: &str = "ask the metadata server for a token";
-
-/// Maximum length of a project id, the same as for the `project_name` key.
-const PROJECT_CHARS_MAX: usize = 189;
 
 #[derive(Debug, Deserialize)]
 struct Token {
@@ -48,11 +47,13 @@ pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
 pub(super) async fn token(rest: &Rest<'_>) -> Result<Secret, ResolveError> {
     let path = "computeMetadata/v1/instance/service-accounts/default/token";
     let reply = ask(rest, TOKEN, path).await?;
-    // Discard the parse error, because it could quote the token.
-    match serde_json::from_slice::<Token>(&reply.body) {
-        Ok(token) if !token.access_token.is_empty() => Ok(Secret::new(token.access_token)),
-        _ => Err(rest.error(Kind::Answer, TOKEN).with("reply", "no token")),
-    }
+    parse_token(&reply).ok_or_else(|| rest.error(Kind::Answer, TOKEN).with("reply", "no token"))
+}
+
+/// Parses an OAuth token response. A parse error is discarded, because it could quote the token.
+pub(super) fn parse_token(reply: &Reply) -> Option<Secret> {
+    let Token { access_token } = serde_json::from_slice(&reply.body).ok()?;
+    (!access_token.is_empty()).then(|| Secret::new(access_token))
 }
 
 async fn ask(rest: &Rest<'_>, operation: &'static str, path: &str) -> Result<Reply, ResolveError> {
@@ -70,18 +71,16 @@ async fn ask(rest: &Rest<'_>, operation: &'static str, path: &str) -> Result<Rep
             "outside Google Cloud set `credentials_file` and `project_name`",
         )
     })?;
+    let error = |kind| rest.error(kind, operation);
     let is_google = reply.header("metadata-flavor") == Some("Google");
     match reply.status {
         200 if is_google => Ok(reply),
-        404 if is_google => Err(rest.error(Kind::Credentials, operation).with(
+        404 if is_google => Err(error(Kind::Credentials).with(
             "cause",
             "the machine has no service account, or none by default",
         )),
-        401 | 403 => Err(rest
-            .error(Kind::Credentials, operation)
-            .with("status", &reply.status.to_string())),
-        status => Err(rest
-            .error(Kind::Answer, operation)
+        401 | 403 => Err(error(Kind::Credentials).with("status", &reply.status.to_string())),
+        status => Err(error(Kind::Answer)
             .with("status", &status.to_string())
             .with("reply", "not of a metadata server")),
     }

@@ -37,7 +37,6 @@ use crate::{
 use keys::Settings;
 use session::Session;
 
-/// The name of the provider.
 const NAME: &str = "gce";
 
 const ABOUT: About = About {
@@ -47,7 +46,6 @@ const ABOUT: About = About {
     link: "https://cloud.google.com/compute/docs/reference/rest/v1/instances/aggregatedList",
 };
 
-/// The provider `gce`.
 #[derive(Debug)]
 pub(crate) struct Gce;
 

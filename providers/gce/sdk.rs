@@ -4,7 +4,6 @@
 //! runs in its own tokio runtime, which ends with the call and stops the task. The library needs a
 //! process-wide TLS provider; if the process has set one, that is used.
 
-use std::error::Error;
 use std::time::Duration;
 
 use google_cloud_auth::build_errors::Error as BuildError;
@@ -13,6 +12,7 @@ use google_cloud_auth::credentials::{
 };
 use serde_json::Value;
 
+use crate::error::causes;
 use crate::{Kind, ResolveError, Secret};
 
 use super::NAME;
@@ -21,9 +21,6 @@ use super::NAME;
 const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
 
 const OPERATION: &str = "make a token";
-
-/// Maximum number of errors from a source chain that a message includes.
-const CAUSES_MAX: usize = 8;
 
 /// Fetches an access token. `json` is the content of a credentials file.
 pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
@@ -76,16 +73,4 @@ fn build(json: Value) -> Result<AccessTokenCredentials, BuildError> {
             .with_access_specifier(service_account::AccessSpecifier::from_scopes([SCOPE]))
             .build_access_token_credentials(),
     }
-}
-
-/// Formats an error and its sources on one line. The library's top-level message is too vague.
-fn causes(error: &(dyn Error + 'static)) -> String {
-    let mut next = Some(error);
-    let chain = std::iter::from_fn(|| {
-        let cause = next?;
-        next = cause.source();
-        Some(cause.to_string())
-    });
-    let texts: Vec<String> = chain.take(CAUSES_MAX).collect();
-    texts.join(": ")
 }

@@ -4,8 +4,7 @@
 //! API: <https://cloud.google.com/compute/docs/reference/rest/v1/zones/list> and
 //! <https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>, read 2026.
 
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;
 
 use crate::keys::distance;

@@ -89,23 +89,16 @@ struct Network {
 /// Adds the servers of the token's project.
 pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;
-    let token = lookup.secret("api_token").await?.ok_or_else(|| {
-        let error = rest.error(Kind::Credentials, "find the token");
-        error.with("cause", "no `api_token`, `api_token_file` or HCLOUD_TOKEN")
-    })?;
+    let token = lookup.needed_secret("api_token").await?;
     let rest = rest.with_bearer(&token);
     let named = named_network(&rest).await?;
     let wanted = Wanted::from_query(lookup.query);
     let mut pages = Pages::new(&rest, SERVERS);
-    let mut number: Option<String> = None;
+    let mut call = rest.get(SERVERS, "v1/servers").query("per_page", PAGE);
+    if let Some(selector) = lookup.query.value("label_selector") {
+        call = call.query("label_selector", selector);
+    }
     loop {
-        let mut call = rest.get(SERVERS, "v1/servers").query("per_page", PAGE);
-        if let Some(selector) = lookup.query.value("label_selector") {
-            call = call.query("label_selector", selector);
-        }
-        if let Some(number) = &number {
-            call = call.query("page", number);
-        }
         let page: Page = call.json().await?;
         let servers = page.servers.into_iter();
         seen.instances
@@ -115,7 +108,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
         };
         let next = next.to_string();
         pages.turn(&next)?;
-        number = Some(next);
+        call = call.only_query("page", &next);
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states of cloud servers that count, separated by commas; default: `running`",
     )
-    .checked(check_status),
+    .checked(|list| check_words(list, STATES, None)),
 ];
 
 /// The states that a cloud server can be in (API reference, Servers, read 2026).
@@ -123,8 +123,4 @@ impl<'a> Wanted<'a> {
         let is_wanted = self.status.split(',').any(|wanted| wanted.trim() == status);
         (!is_wanted).then(|| format!("is {status}"))
     }
-}
-
-fn check_status(list: &str) -> Result<(), String> {
-    check_words(list, STATES, None)
 }

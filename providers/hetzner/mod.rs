@@ -29,7 +29,6 @@ const ABOUT: About = About {
     link: "https://docs.hetzner.cloud/reference/cloud",
 };
 
-/// The provider `hetzner`.
 #[derive(Debug)]
 pub(crate) struct Hetzner;
 

@@ -95,14 +95,12 @@ impl Server {
         // `FSN1-DC8` is a data center in the location `fsn1`.
         let location = dc.split('-').next().filter(|text| !text.is_empty());
         let status = self.status.unwrap_or_default();
-        let dropped = wanted.refuses(&name, location).or_else(|| {
-            let why = match status.as_str() {
-                _ if self.cancelled => "is cancelled".to_owned(),
-                "ready" => return None,
-                other => format!("is {other}"),
-            };
-            Some(why)
-        });
+        let unusable = match status.as_str() {
+            _ if self.cancelled => Some("is cancelled".to_owned()),
+            "ready" => None,
+            other => Some(format!("is {other}")),
+        };
+        let dropped = wanted.refuses(&name, location).or(unusable);
         let ip: Option<IpAddr> = self.ip.and_then(|ip| ip.parse().ok());
         Instance {
             id: Some(self.number.to_string()),

@@ -52,7 +52,6 @@ const INSTANCES: &str = "list instances";
 
 const TAGGED: &str = "search for the tag";
 
-/// The provider `ibm`.
 #[derive(Debug)]
 pub(crate) struct Ibm;
 

@@ -3,6 +3,7 @@
 //! This module does no I/O. go-discover's keys have the same names and meaning here.
 
 use super::NAME;
+use crate::keys::go_bool;
 use crate::{Key, Query, QueryError, place};
 
 /// The provider's own keys, sorted.
@@ -113,32 +114,6 @@ pub(super) fn domain(query: &Query) -> &str {
     query.value("cluster_domain").unwrap_or("cluster.local")
 }
 
-pub(super) fn wants_own_namespace(query: &Query) -> bool {
-    query.value("namespace") == Some("own")
-}
-
-/// The settings from which a `StatefulSet`'s pod names (`web-0`, `web-1`, ...) are generated.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Ordinals<'a> {
-    pub(super) stateful_set: &'a str,
-    pub(super) service: &'a str,
-    pub(super) start: u32,
-    pub(super) replicas: u32,
-}
-
-impl<'a> Ordinals<'a> {
-    pub(super) fn from_query(query: &'a Query) -> Self {
-        let number = |key| query.value(key).and_then(|text| text.parse().ok());
-        let stateful_set = query.value("stateful_set").unwrap_or_default();
-        Self {
-            stateful_set,
-            service: query.value("service").unwrap_or(stateful_set),
-            start: number("start").unwrap_or_default(),
-            replicas: number("replicas").unwrap_or_default(),
-        }
-    }
-}
-
 /// Rejects a query that lacks a required key, or has a key that its other settings make useless.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let source = query.value("source").unwrap_or("pods");
@@ -203,15 +178,6 @@ const fn rules(source: &str) -> (Names, &'static [Names]) {
             &[API, &["addr", "network", "port_name"]],
         ),
         _ => (&[], &[ORDINALS, &["service"]]),
-    }
-}
-
-/// The values that go-discover accepts as booleans (Go's `strconv.ParseBool`).
-fn go_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
     }
 }
 

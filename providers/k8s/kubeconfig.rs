@@ -209,24 +209,18 @@ pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String>
             user.user.unwrap_or_default()
         }
     };
-    refuse(&user)?;
+    if user.auth_provider.is_some() {
+        return Err("has `auth-provider`, which is not supported".to_owned());
+    }
+    if user.impersonated.is_some() {
+        return Err("has `as`, which is not supported".to_owned());
+    }
     cluster.tls_server_name.take_if(|name| name.is_empty());
     Ok(Chosen {
         cluster,
         user,
         namespace: context.namespace.filter(|name| !name.is_empty()),
     })
-}
-
-fn refuse(user: &User) -> Result<(), String> {
-    let refused = [
-        (user.auth_provider.is_some(), "auth-provider"),
-        (user.impersonated.is_some(), "as"),
-    ];
-    match refused.iter().find(|(is_there, _)| *is_there) {
-        Some((_, what)) => Err(format!("has `{what}`, which is not supported")),
-        None => Ok(()),
-    }
 }
 
 #[cfg(test)]

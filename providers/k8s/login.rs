@@ -14,7 +14,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
 use super::kubeconfig::{self, Chosen, Cluster, File, User};
-use super::{NAME, keys, plugin};
+use super::{NAME, plugin};
 use crate::{
     BoxFuture, FileError, Http, HttpError, Identity, Io, Kind, Lookup, Reply, Request,
     ResolveError, Rest, Secret, judge_status,
@@ -144,9 +144,9 @@ async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
         format!("https://{host}:{port}")
     };
     let account = Path::new(ACCOUNT);
-    let token = text(&read(lookup, &account.join("token")).await?);
-    let namespace = if keys::wants_own_namespace(lookup.query) {
-        Some(text(&read(lookup, &account.join("namespace")).await?))
+    let token = read_text(lookup, &account.join("token")).await?;
+    let namespace = if lookup.query.value("namespace") == Some("own") {
+        Some(read_text(lookup, &account.join("namespace")).await?)
     } else {
         None
     };
@@ -196,11 +196,9 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
     } = kubeconfig::choose(all, context).map_err(|why| wrong(&why))?;
     check_cluster(lookup, &cluster).map_err(wrong)?;
     let mut login = login_of(lookup, &user, &wrong).await?;
-    let (data, path) = (
-        &cluster.certificate_authority_data,
-        &cluster.certificate_authority,
-    );
-    login.roots_pem = pem(lookup, data.as_deref(), path.as_deref(), &wrong).await?;
+    let data = cluster.certificate_authority_data.as_deref();
+    let path = cluster.certificate_authority.as_deref();
+    login.roots_pem = pem(lookup, data, path, &wrong).await?;
     login.server.clone_from(&cluster.server);
     login.namespace = namespace;
     if let Some(exec) = &user.exec {
@@ -236,7 +234,7 @@ async fn login_of(
     // If both a file and an inline value are given, kubectl prefers the file for tokens, and the
     // inline value for certificates.
     let token = match (&user.token_file, &user.token) {
-        (Some(path), _) => Some(text(&read(lookup, Path::new(path)).await?)),
+        (Some(path), _) => Some(read_text(lookup, Path::new(path)).await?),
         (None, token) => token.clone(),
     };
     let of = |data, path| pem(lookup, data, path, wrong);
@@ -279,9 +277,7 @@ async fn pem(
 pub(super) async fn own_namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     match lookup.io.environment().value("POD_NAMESPACE") {
         Some(name) => Ok(name),
-        None => Ok(text(
-            &read(lookup, &Path::new(ACCOUNT).join("namespace")).await?,
-        )),
+        None => read_text(lookup, &Path::new(ACCOUNT).join("namespace")).await,
     }
 }
 
@@ -302,9 +298,9 @@ fn read_error(path: &Path, error: FileError) -> ResolveError {
 
 /// The text of a file, without its final line break. A file that cannot be decoded gives an empty
 /// string, which the API rejects as a token.
-fn text(bytes: &[u8]) -> String {
-    let text = crate::decode_text(bytes).unwrap_or_default();
-    text.trim().to_owned()
+async fn read_text(lookup: Lookup<'_>, path: &Path) -> Result<String, ResolveError> {
+    let text = crate::decode_text(&read(lookup, path).await?).unwrap_or_default();
+    Ok(text.trim().to_owned())
 }
 
 pub(super) const fn failed(operation: &'static str) -> ResolveError {

@@ -35,7 +35,6 @@ const ABOUT: About = About {
     link: "https://kubernetes.io/docs/reference/kubernetes-api/",
 };
 
-/// The provider `k8s`.
 #[derive(Debug)]
 pub(crate) struct Kubernetes;
 

@@ -18,11 +18,14 @@ const OPERATION: &str = "look up the service";
 pub(super) async fn ordinals(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let namespace = namespace(lookup).await?;
     let domain = keys::domain(lookup.query);
-    let wanted = keys::Ordinals::from_query(lookup.query);
-    for ordinal in wanted.start..wanted.start.saturating_add(wanted.replicas) {
-        let name = format!("{}-{ordinal}", wanted.stateful_set);
+    let stateful_set = lookup.query.value("stateful_set").unwrap_or_default();
+    let service = lookup.query.value("service").unwrap_or(stateful_set);
+    let number = |key| lookup.query.value(key)?.parse::<u32>().ok();
+    let [start, replicas] = ["start", "replicas"].map(|key| number(key).unwrap_or_default());
+    for ordinal in start..start.saturating_add(replicas) {
+        let name = format!("{stateful_set}-{ordinal}");
         // The final dot disables the pod's search list.
-        let host = format!("{name}.{}.{namespace}.svc.{domain}.", wanted.service);
+        let host = format!("{name}.{service}.{namespace}.svc.{domain}.");
         let instance = Instance::from_call("count ordinals")
             .with_id(format!("{namespace}/{name}"))
             .with_address(Address::name(&host));

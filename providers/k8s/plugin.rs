@@ -76,20 +76,15 @@ pub(super) async fn run(
         return Err(wrong(&stderr).with("exit code", &code));
     }
     // serde's error is dropped, because it may quote a secret.
-    let issued: Issued = serde_json::from_slice(&output.stdout)
+    let Issued { status } = serde_json::from_slice(&output.stdout)
         .map_err(|_with_values| wrong("it wrote no ExecCredential with a status"))?;
-    let Status {
-        token,
-        client_certificate_data,
-        client_key_data,
-    } = issued.status;
-    let identity = client_certificate_data.zip(client_key_data);
-    if token.is_none() && identity.is_none() {
+    let identity = status.client_certificate_data.zip(status.client_key_data);
+    if status.token.is_none() && identity.is_none() {
         return Err(wrong(
             "it issued neither a token nor a certificate with its key",
         ));
     }
-    login.token = token.map(Secret::new);
+    login.token = status.token.map(Secret::new);
     login.identity = identity.map(|(chain, key)| Identity {
         chain_pem: chain.into_bytes(),
         key_pem: key.into_bytes(),

@@ -100,27 +100,18 @@ impl Pod {
     pub(super) fn controller(&self) -> Option<String> {
         let mut owners = self.metadata.owner_references.iter().flatten();
         let Owner { kind, name, .. } = owners.find(|one| one.controller == Some(true))?;
-        let labels = self
-            .metadata
-            .labels
-            .as_ref()
-            .filter(|_| kind == "ReplicaSet");
+        let labels = self.metadata.labels.as_ref();
         let hash = labels.and_then(|all| all.get("pod-template-hash"));
-        Some(
-            match hash.and_then(|hash| name.strip_suffix(&format!("-{hash}"))) {
-                Some(name) => format!("Deployment {name}"),
-                None => format!("{kind} {name}"),
-            },
-        )
+        match hash.and_then(|hash| name.strip_suffix(&format!("-{hash}"))) {
+            Some(name) if kind == "ReplicaSet" => Some(format!("Deployment {name}")),
+            _ => Some(format!("{kind} {name}")),
+        }
     }
 
     pub(super) fn instance(self, wanted: &Wanted) -> Instance {
-        let Self {
-            metadata,
-            spec,
-            status,
-        } = self;
-        let (spec, status) = (spec.unwrap_or_default(), status.unwrap_or_default());
+        let metadata = self.metadata;
+        let spec = self.spec.unwrap_or_default();
+        let status = self.status.unwrap_or_default();
         let namespace = metadata.namespace.as_deref().unwrap_or("default");
         let phase = status.phase.as_deref().unwrap_or("of no known phase");
         let annotation = metadata.annotations.as_ref().and_then(|all| all.get(PORT));

@@ -22,7 +22,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states that count, separated by commas; default: `running`",
     )
-    .checked(check_status),
+    .checked(|list| check_words(list, STATES, None)),
     Key::optional(
         "tag_name",
         "tag of the Linodes; default: every Linode of the account",
@@ -89,8 +89,4 @@ fn check_kind(text: &str) -> Result<(), String> {
             "is one of private_v4, public_v4, public_v6, vpc_v4, not `{text}`"
         )),
     }
-}
-
-fn check_status(list: &str) -> Result<(), String> {
-    check_words(list, STATES, None)
 }

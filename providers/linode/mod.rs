@@ -37,7 +37,6 @@ const VPC: &str = "list addresses in VPCs";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
 
-/// The provider `linode`.
 #[derive(Debug)]
 pub(crate) struct Linode;
 
@@ -74,14 +73,14 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let call = rest
         .get(LINODES, "v4/linode/instances")
         .header("x-filter", &filter);
-    let linodes: Vec<reply::Linode> = all(&rest, LINODES, call).await?;
+    let linodes: Vec<reply::Linode> = all(LINODES, call).await?;
     let mut found: Vec<Instance> = linodes
         .into_iter()
         .map(|linode| linode.instance(lookup.query))
         .collect();
     if needs_vpc(lookup.query, &found) {
         let call = rest.get(VPC, "v4/vpcs/ips");
-        match all::<reply::VpcAddress>(&rest, VPC, call).await {
+        match all::<reply::VpcAddress>(VPC, call).await {
             Ok(addresses) => reply::add_vpc(lookup.query, &mut found, &addresses),
             // Return a partial result: some Linodes may have a usable address outside a VPC.
             Err(error) if error.kind() == Kind::Denied => seen.gap("addresses in VPCs", error),
@@ -103,11 +102,10 @@ fn needs_vpc(query: &Query, found: &[Instance]) -> bool {
 
 /// All entries of a list.
 async fn all<T: DeserializeOwned>(
-    rest: &Rest<'_>,
     operation: &'static str,
     call: Call<'_>,
 ) -> Result<Vec<T>, ResolveError> {
-    let mut pages = Pages::new(rest, operation);
+    let mut pages = Pages::new(call.rest(), operation);
     let call = call.query("page_size", PAGE);
     let mut page: reply::Page<T> = call.json().await?;
     let mut found = Vec::new();

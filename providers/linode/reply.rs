@@ -19,7 +19,6 @@ pub(super) struct Page<T> {
     pub(super) pages: u64,
 }
 
-/// A Linode.
 #[derive(Debug, Deserialize)]
 pub(super) struct Linode {
     id: u64,
@@ -71,17 +70,13 @@ impl Linode {
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());
         let v6 = v6.and_then(|text| text.parse().ok()).map(Address::public);
         let v4 = self.ipv4.into_iter().flatten().map(Address::of);
+        let tags = self.tags.into_iter().flatten();
         Instance {
             id: Some(self.id.to_string()),
             zone: self.region,
             name: self.label,
             state: Some(self.status),
-            tags: self
-                .tags
-                .into_iter()
-                .flatten()
-                .map(|tag| (tag, String::new()))
-                .collect(),
+            tags: tags.map(|tag| (tag, String::new())).collect(),
             addresses: v4.chain(v6).collect(),
             dropped,
             ..Instance::from_call(LINODES)

@@ -85,10 +85,8 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
             "compartment {compartment} of {region} (from {origin})"
         ));
     }
-    let rest = match lookup.query.value("endpoint") {
-        Some(_given) => rest,
-        None => rest.at(&format!("https://iaas.{region}.{domain}"))?,
-    };
+    let host = format!("https://iaas.{region}.{domain}");
+    let rest = rest.at(lookup.query.value("endpoint").unwrap_or(&host))?;
     Ok((rest.signed_by(signer), compartment))
 }
 
@@ -98,12 +96,8 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
     let given = lookup.value("config_file");
     let path = expand_home(lookup, given.as_deref().unwrap_or("~/.oci/config"));
     let failed = || ResolveError::new(Kind::Credentials, NAME, LOG_IN).with("file", &path);
-    let file = match lookup
-        .io
-        .files()
-        .read(Path::new(&path), FILE_BYTES_MAX)
-        .await
-    {
+    let files = lookup.io.files();
+    let file = match files.read(Path::new(&path), FILE_BYTES_MAX).await {
         // Ignore an unreadable default file: services often run with another user's `HOME`.
         Err(FileError::Absent { .. } | FileError::Failed { .. }) if given.is_none() => {
             return Ok(None);
@@ -153,11 +147,8 @@ async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<
         ));
     };
     let path = expand_home(lookup, path);
-    let file = lookup
-        .io
-        .files()
-        .read(Path::new(&path), FILE_BYTES_MAX)
-        .await;
+    let files = lookup.io.files();
+    let file = files.read(Path::new(&path), FILE_BYTES_MAX).await;
     let file = file.map_err(|error| failed("the key cannot be read").with_source(error))?;
     let key = sign::key(&file.bytes);
     let key = key.ok_or_else(|| failed("`key_file` is not an unencrypted RSA key in PEM"))?;

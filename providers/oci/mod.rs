@@ -14,8 +14,7 @@ mod sign;
 #[cfg(test)]
 mod tests;
 
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use serde::de::DeserializeOwned;
 
 use crate::{
@@ -65,7 +64,6 @@ const VNIC: &str = "GetVnic";
 /// Maximum number of concurrent requests. Some list operations allow only 20 per second.
 const CONCURRENCY: usize = 8;
 
-/// The provider `oci`.
 #[derive(Debug)]
 pub(crate) struct Oracle;
 

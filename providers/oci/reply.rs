@@ -14,7 +14,6 @@ use crate::{Address, Instance, Kind, Reply, judge_status};
 /// The defined tags of one namespace.
 type Namespace = BTreeMap<String, Value>;
 
-/// An instance.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Machine {

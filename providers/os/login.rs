@@ -59,11 +59,10 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
     };
     let (identity, secret) = identity(&rest).await?;
     let rest = rest.knowing(&secret);
-    let mut auth = json!({"identity": identity});
-    if let Some(scope) = scope(&rest).await? {
-        auth.as_object_mut()
-            .map(|auth| auth.insert("scope".to_owned(), scope));
-    }
+    let auth = match scope(&rest).await? {
+        Some(scope) => json!({"identity": identity, "scope": scope}),
+        None => json!({"identity": identity}),
+    };
     let call = rest.post(LOG_IN, path).body(&json!({"auth": auth}))?;
     let reply = call.send().await?;
     let issued: Issued = call.parse(&reply)?;

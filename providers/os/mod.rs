@@ -35,7 +35,6 @@ const OPERATION: &str = "list servers";
 /// Requested page size. A cloud may return fewer servers, with a link to the next page.
 const PAGE: &str = "1000";
 
-/// The provider `os`.
 #[derive(Debug)]
 pub(crate) struct OpenStack;
 
@@ -59,12 +58,7 @@ impl Provider for OpenStack {
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
         // Fall back to public addresses: on some networks, such as OVH's `Ext-Net`, a server's
         // fixed address is public.
-        &[
-            AddressKind::PrivateV4,
-            AddressKind::PrivateV6,
-            AddressKind::PublicV4,
-            AddressKind::PublicV6,
-        ]
+        &AddressKind::ALL
     }
 
     fn pace(&self, _query: &Query) -> Pace {

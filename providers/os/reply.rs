@@ -31,7 +31,6 @@ pub(super) struct Group {
     pub(super) members: Vec<String>,
 }
 
-/// A server.
 #[derive(Debug, Deserialize)]
 pub(super) struct Server {
     id: String,

@@ -9,8 +9,7 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
@@ -51,7 +50,6 @@ const PORT: u16 = 8006;
 /// Maximum number of concurrent requests. By default a node handles three and queues the rest.
 const CONCURRENCY: usize = 8;
 
-/// The provider `proxmox`.
 #[derive(Debug)]
 pub(crate) struct Proxmox;
 
@@ -69,12 +67,7 @@ impl Provider for Proxmox {
     }
 
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[
-            AddressKind::PrivateV4,
-            AddressKind::PrivateV6,
-            AddressKind::PublicV4,
-            AddressKind::PublicV6,
-        ]
+        &AddressKind::ALL
     }
 
     fn read<'a>(
@@ -134,7 +127,7 @@ async fn with_addresses(
     tag: &str,
 ) -> (String, Result<Instance, ResolveError>) {
     let (id, path, is_container) = (guest.id.clone(), guest.path(), guest.is_container());
-    let instance = guest.instance(tag);
+    let mut instance = guest.instance(tag);
     if instance.dropped.is_some() {
         return (id, Ok(instance));
     }
@@ -158,10 +151,8 @@ async fn with_addresses(
             found.data.result
         };
         let addresses = interfaces.into_iter().flat_map(reply::Interface::addresses);
-        Ok(Instance {
-            addresses: addresses.collect(),
-            ..instance
-        })
+        instance.addresses.extend(addresses);
+        Ok(instance)
     };
     (id, outcome.await)
 }

@@ -38,7 +38,6 @@ const ADDRESSES: &str = "list addresses in private networks";
 /// Page size, the maximum that the API allows.
 const PAGE: usize = 100;
 
-/// The provider `scaleway`.
 #[derive(Debug)]
 pub(crate) struct Scaleway;
 
@@ -126,7 +125,7 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
     let (zones, origin) = match machine::inside(rest, Cloud::Scaleway).await? {
         Some(metadata) => {
             let own: reply::Own = metadata.json("conf?format=json").await?;
-            let region = own.region();
+            let region = reply::region_of(&own.zone);
             let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
             // Check whether this machine's zone is missing from the known zones. A legacy name such
             // as `par1` names both the zone and the region, and does not count as missing.

@@ -14,7 +14,6 @@ pub(super) struct Servers {
     pub(super) servers: Vec<Server>,
 }
 
-/// An instance.
 #[derive(Debug, Deserialize)]
 pub(super) struct Server {
     id: String,
@@ -64,15 +63,9 @@ pub(super) struct Own {
 }
 
 /// The region of a zone: `fr-par-1` is in `fr-par`.
-fn region_of(zone: &str) -> String {
+pub(super) fn region_of(zone: &str) -> String {
     let region = zone.rsplit_once('-').map_or(zone, |(region, _)| region);
     region.to_owned()
-}
-
-impl Own {
-    pub(super) fn region(&self) -> String {
-        region_of(&self.zone)
-    }
 }
 
 impl Server {

@@ -37,13 +37,11 @@ async fn server(path: &std::path::Path, sandbox: &Sandbox) -> (Program, SocketAd
         &port,
         "--cache-dir",
         &cache,
+        "--cache-refresh-interval",
+        "1",
+        &lists,
     ];
-    let soon = ["--cache-refresh-interval", "1", &lists];
-    let args: Vec<String> = serve
-        .iter()
-        .chain(&soon)
-        .map(|&arg| arg.to_owned())
-        .collect();
+    let args = serve.map(str::to_owned);
     let client = client(None);
     // Until the server has read its files in the background, it responds with an error.
     let is_ready = || {

@@ -61,7 +61,6 @@ const ACTION: sign::Action = sign::Action {
 /// Page size, the maximum that the API allows.
 const PAGE: usize = 100;
 
-/// The provider `tencentcloud`.
 #[derive(Debug)]
 pub(crate) struct TencentCloud;
 
@@ -122,8 +121,8 @@ async fn list(
     let mut offset = 0;
     loop {
         let body = json!({field: wanted, "Limit": PAGE, "Offset": offset});
-        let page: reply::Reply = rest.post(OPERATION, "").body(&body)?.json().await?;
-        let page = page.response;
+        let call = rest.post(OPERATION, "").body(&body)?;
+        let page = call.json::<reply::Envelope<reply::Page>>().await?.response;
         offset += page.instance_set.len();
         // Offsets always differ, so repeated pages are detected by their last instance.
         let last = page.instance_set.last();

@@ -11,8 +11,8 @@ use crate::{Address, Instance, Kind, judge_status};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Reply {
-    pub(super) response: Page,
+pub(super) struct Envelope<T> {
+    pub(super) response: T,
 }
 
 #[derive(Debug, Deserialize)]
@@ -22,7 +22,6 @@ pub(super) struct Page {
     pub(super) total_count: usize,
 }
 
-/// An instance.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Machine {
@@ -60,12 +59,6 @@ struct Tag {
 
 #[derive(Debug, Deserialize)]
 struct Failure {
-    #[serde(rename = "Response")]
-    response: Failed,
-}
-
-#[derive(Debug, Deserialize)]
-struct Failed {
     #[serde(rename = "Error")]
     error: Why,
 }
@@ -81,7 +74,7 @@ pub(super) fn judge(reply: &crate::Reply) -> Option<Kind> {
     if let Some(kind) = judge_status(reply) {
         return Some(kind);
     }
-    let failure: Failure = serde_json::from_slice(&reply.body).ok()?;
+    let failure: Envelope<Failure> = serde_json::from_slice(&reply.body).ok()?;
     let code = failure.response.error.code;
     let begins = |known: &str| code.starts_with(known);
     Some(

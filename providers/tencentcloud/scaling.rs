@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::PAGE;
+use super::reply::Envelope;
 use super::sign::{Action, Tc3};
 use crate::machine::{Account, group};
 use crate::{Pages, ResolveError, Rest};
@@ -15,12 +16,6 @@ const ACTION: Action = Action {
     version: "2018-04-19",
     name: "DescribeAutoScalingInstances",
 };
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Reply {
-    response: Page,
-}
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -58,7 +53,7 @@ async fn list(rest: &Rest<'_>, name: &str, value: &str) -> Result<Vec<Member>, R
     loop {
         let filters = json!([{"Name": name, "Values": [value]}]);
         let body = json!({"Filters": filters, "Limit": PAGE, "Offset": all.len()});
-        let reply: Reply = rest.post(ACTION.name, "").body(&body)?.json().await?;
+        let reply: Envelope<Page> = rest.post(ACTION.name, "").body(&body)?.json().await?;
         all.extend(reply.response.auto_scaling_instance_set);
         if all.len() >= reply.response.total_count {
             return Ok(all);

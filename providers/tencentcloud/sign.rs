@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
+use reqwest::header::{CONTENT_TYPE, HeaderValue};
 
 use crate::auth::{self, Signer, hmac_sha256, sha256};
 use crate::io::Request;
@@ -26,25 +26,18 @@ impl Signer for Tc3 {
         let kind = request.headers.get(CONTENT_TYPE);
         let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
         let host = auth::host(request);
-        let pass = authorization(
-            &self.0.pair,
-            [self.1.service, kind, &host],
-            &request.body,
-            now,
-        );
+        let Self(Account { pair, region, .. }, action) = self;
+        let pass = authorization(pair, [action.service, kind, &host], &request.body, now);
         let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         let seconds = since.as_secs().to_string();
-        let token = self.0.pair.token.as_ref().map(crate::Secret::reveal);
+        let token = pair.token.as_ref().map(crate::Secret::reveal);
         for (name, value) in [
-            (AUTHORIZATION, Some(pass.as_str())),
-            (HeaderName::from_static("x-tc-action"), Some(self.1.name)),
-            (HeaderName::from_static("x-tc-region"), Some(&self.0.region)),
-            (HeaderName::from_static("x-tc-timestamp"), Some(&seconds)),
-            (HeaderName::from_static("x-tc-token"), token),
-            (
-                HeaderName::from_static("x-tc-version"),
-                Some(self.1.version),
-            ),
+            ("authorization", Some(pass.as_str())),
+            ("x-tc-action", Some(action.name)),
+            ("x-tc-region", Some(region)),
+            ("x-tc-timestamp", Some(&seconds)),
+            ("x-tc-token", token),
+            ("x-tc-version", Some(action.version)),
         ] {
             if let Some(value) = value.and_then(|value| HeaderValue::from_str(value).ok()) {
                 request.headers.insert(name, value);

@@ -42,7 +42,6 @@ const OPERATION: &str = "list servers";
 /// Maximum number of concurrent requests, enough to query a cluster's servers in one round trip.
 const CONCURRENCY: usize = 8;
 
-/// The provider `upcloud`.
 #[derive(Debug)]
 pub(crate) struct UpCloud;
 
@@ -107,19 +106,16 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 /// Fetches a server's addresses, unless the server is excluded. Returns its id with the result.
 async fn with_addresses(
     rest: &Rest<'_>,
-    instance: Instance,
+    mut instance: Instance,
 ) -> (String, Result<Instance, ResolveError>) {
     let id = instance.label();
     if instance.dropped.is_some() {
         return (id, Ok(instance));
     }
     let call = rest.get("get server details", &format!("1.3/server/{}", escape(&id)));
-    let addresses = call.json().await.map(reply::Details::addresses);
-    (
-        id,
-        addresses.map(|addresses| Instance {
-            addresses,
-            ..instance
-        }),
-    )
+    match call.json::<reply::Details>().await {
+        Ok(details) => instance.addresses = details.addresses(),
+        Err(error) => return (id, Err(error)),
+    }
+    (id, Ok(instance))
 }

@@ -2,6 +2,7 @@
 //!
 //! This module does no I/O.
 
+use crate::keys::go_bool;
 use crate::{Key, time};
 
 /// Provider-specific query keys, sorted by name.
@@ -23,20 +24,16 @@ pub(super) const KEYS: &[Key] = &[
         "timeout",
         "time for the whole lookup, such as `10s`, if that is shorter than usual",
     )
-    .checked(check_timeout),
+    .checked(|text| time::duration(text).map(drop)),
     Key::optional("user", "user, such as `reader@vsphere.local`").variable("VSPHERE_USER"),
 ];
 
 fn check_insecure(text: &str) -> Result<(), String> {
-    if matches!(text, "0" | "f" | "F" | "false" | "FALSE" | "False") {
+    if go_bool(text) == Some(false) {
         return Ok(());
     }
     Err(
         "is not supported: certificates are always checked; name vCenter's CA in `ca_file`"
             .to_owned(),
     )
-}
-
-fn check_timeout(text: &str) -> Result<(), String> {
-    time::duration(text).map(drop)
 }

@@ -14,8 +14,7 @@ mod tests;
 
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
 use crate::{
@@ -44,7 +43,6 @@ const CONCURRENCY: usize = 8;
 /// Maximum number of machines per list request. Each id adds about ten characters to the URL.
 const BATCH_SIZE: usize = 100;
 
-/// The provider `vsphere`.
 #[derive(Debug)]
 pub(crate) struct VSphere;
 
@@ -62,12 +60,7 @@ impl Provider for VSphere {
     }
 
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[
-            AddressKind::PrivateV4,
-            AddressKind::PrivateV6,
-            AddressKind::PublicV4,
-            AddressKind::PublicV6,
-        ]
+        &AddressKind::ALL
     }
 
     fn pace(&self, _query: &Query) -> Pace {
@@ -136,7 +129,7 @@ async fn with_addresses(
     machine: reply::Machine,
 ) -> (String, Result<Instance, ResolveError>) {
     let id = machine.vm.clone();
-    let instance = machine.instance();
+    let mut instance = machine.instance();
     if instance.dropped.is_some() {
         return (id, Ok(instance));
     }
@@ -151,10 +144,8 @@ async fn with_addresses(
         }
         let interfaces: Vec<reply::Interface> = call.parse(&reply)?;
         let addresses = interfaces.into_iter().flat_map(reply::Interface::addresses);
-        Ok(Instance {
-            addresses: addresses.collect(),
-            ..instance
-        })
+        instance.addresses.extend(addresses);
+        Ok(instance)
     };
     (id, outcome.await)
 }

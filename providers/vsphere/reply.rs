@@ -20,7 +20,6 @@ struct Object {
     kind: String,
 }
 
-/// A virtual machine.
 #[derive(Debug, Deserialize)]
 pub(super) struct Machine {
     pub(super) vm: String,

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
@@ -25,7 +24,6 @@ struct Named {
     name: String,
 }
 
-/// Opens a session.
 pub(super) async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     let missing = |cause| ResolveError::new(Kind::Query, NAME, LOG_IN).with("cause", cause);
     let host = lookup.value("host").or_else(|| lookup.value("endpoint"));
@@ -43,7 +41,6 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     Ok(rest.with_header("vmware-api-session-id", &Secret::new(token)))
 }
 
-/// Closes a session.
 pub(super) async fn close(rest: &Rest<'_>) {
     let rest = rest.clone().within(LOGOUT_TIMEOUT);
     let call = rest.call(Method::DELETE, "log out", "api/session");

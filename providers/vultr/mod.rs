@@ -40,7 +40,6 @@ const OPERATION: &str = "list instances";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
 
-/// The provider `vultr`.
 #[derive(Debug)]
 pub(crate) struct Vultr;
 

@@ -23,7 +23,6 @@ pub(super) struct Links {
     pub(super) next: String,
 }
 
-/// An instance.
 #[derive(Debug, Deserialize)]
 pub(super) struct Machine {
     id: String,

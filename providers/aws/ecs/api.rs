@@ -20,7 +20,7 @@ use crate::{Kind, Pages, ResolveError};
 
 use super::super::NAME;
 use super::super::regions::Part;
-use super::super::transport::{Signed, Transport};
+use super::super::transport::Signed;
 use super::BATCH;
 
 /// The beginning of the header `X-Amz-Target`.
@@ -175,15 +175,14 @@ fn endpoint(part: &Part<'_>) -> Option<String> {
     let value = |name| part.transport.lookup().io.environment().value(name);
     let own = part.settings.endpoint.clone();
     own.or_else(|| value("AWS_ENDPOINT_URL_ECS"))
-        .or_else(|| part.account.shared().endpoint_url().map(str::to_owned))
+        .or_else(|| part.account.shared.endpoint_url().map(str::to_owned))
 }
 
 /// The default endpoint. It is derived from that of EC2, which the SDK knows for every partition.
 async fn of_region(part: &Part<'_>) -> Result<String, ResolveError> {
-    let transport: &Transport = &part.transport;
-    let shared = part.account.shared();
+    let shared = &part.account.shared;
     let wrong = |cause: &dyn ToString| {
-        let error = ResolveError::new(Kind::Internal, transport.lookup().query.provider(), FIND);
+        let error = ResolveError::new(Kind::Internal, NAME, FIND);
         error.with("cause", &cause.to_string())
     };
     let params = Params::builder()

@@ -13,7 +13,6 @@ use crate::{Address, Instance, ResolveError, Seen};
 use super::super::failure;
 use super::super::settings::Settings;
 
-/// The name of the call.
 pub(super) const OPERATION: &str = "DescribeTasks";
 
 /// The `desiredStatus` that an ECS task must have to be included in the result.
@@ -133,11 +132,8 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
     let addresses = addresses(&task, settings)?;
     let why = unwanted(&task, settings, addresses.is_empty());
     let mut instance = Instance::from_call(OPERATION).with_id(task.arn);
-    instance.tags = task
-        .tags
-        .into_iter()
-        .map(|tag| (tag.key, tag.value))
-        .collect();
+    let tags = task.tags.into_iter();
+    instance.tags = tags.map(|tag| (tag.key, tag.value)).collect();
     instance.name = task.group.filter(|group| !group.is_empty());
     instance.zone = task.availability_zone;
     instance.state = task.last_status;
@@ -151,11 +147,8 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
 /// Why a task is left out; `None` if it is not.
 fn unwanted(task: &Task, settings: &Settings, has_no_address: bool) -> Option<String> {
     let (key, value) = (&settings.tag_key, &settings.tag_value);
-    if !task
-        .tags
-        .iter()
-        .any(|tag| tag.key == *key && tag.value == *value)
-    {
+    let is_wanted = |tag: &Tag| tag.key == *key && tag.value == *value;
+    if !task.tags.iter().any(is_wanted) {
         return Some(format!("is not tagged {key}={value}"));
     }
     if task.desired_status != RUNNING {

@@ -79,15 +79,10 @@ async fn region_keys_and_endpoint_come_from_the_process() {
     assert!(signer(&ec2).contains("/eu-west-2/ec2/"));
 }
 
-/// A temporary folder for a test.
-fn folder() -> tempfile::TempDir {
-    tempfile::tempdir().unwrap()
-}
-
 #[tokio::test]
 async fn a_web_identity_goes_before_a_profile() {
     let ec2 = three().await;
-    let folder = folder();
+    let folder = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
         let path = folder.path().join(name);
         std::fs::write(&path, text).unwrap();
@@ -142,7 +137,7 @@ async fn a_proxy_is_not_asked_for_what_it_is_told_to_leave() {
 #[tokio::test]
 async fn a_program_of_the_profile_gives_credentials() {
     let ec2 = three().await;
-    let folder = folder();
+    let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config");
     let text = concat!(
         "[default]\nregion = eu-central-1\ncredential_process = echo ",
