@@ -21,25 +21,28 @@ use crate::{
 const NAME: &str = "aliyun";
 
 const ABOUT: About = About {
-    finds: "running instances of Alibaba Cloud with a tag, in one region",
+    finds: "running Alibaba Cloud instances with a tag, in one region",
     credentials: "`access_key_id` and `access_key_secret`, or `ALIBABA_CLOUD_ACCESS_KEY_ID` and `ALIBABA_CLOUD_ACCESS_KEY_SECRET`; the role of the instance",
     permissions: "`ecs:DescribeInstances`",
     link: "https://www.alibabacloud.com/help/en/ecs/developer-reference/api-ecs-2014-05-26-describeinstances",
 };
 
 const KEYS: &[Key] = &[
-    Key::optional("access_key_id", "id of the key pair").variable("ALIBABA_CLOUD_ACCESS_KEY_ID"),
-    Key::secret("access_key_secret", "secret of the key pair")
+    Key::optional("access_key_id", "access key id").variable("ALIBABA_CLOUD_ACCESS_KEY_ID"),
+    Key::secret("access_key_secret", "access key secret")
         .variable("ALIBABA_CLOUD_ACCESS_KEY_SECRET"),
     Key::optional("access_key_secret_file", "file with the secret"),
     Key::optional(
         "region",
-        "region, such as `cn-hangzhou`; default: that of the instance",
+        "region, such as `cn-hangzhou`; default: this instance's region",
     )
     .variable("ALIBABA_CLOUD_REGION_ID")
     .checked(check_region),
-    Key::secret("security_token", "token of a temporary key pair")
-        .variable("ALIBABA_CLOUD_SECURITY_TOKEN"),
+    Key::secret(
+        "security_token",
+        "security token for a temporary access key",
+    )
+    .variable("ALIBABA_CLOUD_SECURITY_TOKEN"),
     Key::filled("tag_key", "key of the tag to match"),
     Key::required("tag_value", "value of the tag to match; empty for any"),
 ];
@@ -140,5 +143,7 @@ fn check_region(text: &str) -> Result<(), String> {
     if text.chars().all(is_name) {
         return Ok(());
     }
-    Err(format!("is a name such as `cn-hangzhou`, not `{text}`"))
+    Err(format!(
+        "must be a region such as `cn-hangzhou`, not `{text}`"
+    ))
 }

@@ -193,7 +193,7 @@ async fn credentials(
     let Some(provider) = shared.credentials_provider() else {
         return Err(ResolveError::new(Kind::Credentials, NAME, LOAD).with(
             "cause",
-            "neither the query nor the environment has a key pair",
+            "neither the query nor the environment has an access key",
         ));
     };
     let own = with_timeout(transport, provider.provide_credentials()).await?;

@@ -71,7 +71,7 @@ pub(super) async fn find(
     }
     let error = ResolveError::new(Kind::Unavailable, NAME, "find the region").with(
         "cause",
-        "neither `region`, the metadata service, AWS_REGION nor a profile has one",
+        "no region found in the metadata service, AWS_REGION or the profile; set `region`",
     );
     Err(if transport.has_timed_out() {
         error.with("hint", HOP_LIMIT_HINT)

@@ -45,7 +45,7 @@ pub(super) async fn read(part: Part<'_>, seen: &mut Seen) -> Result<(), ResolveE
             return Ok(());
         }
         if !tokens.insert(next.clone()) {
-            let what = "the token of the next page was seen before";
+            let what = "the pagination loops back to an earlier page";
             return Err(failure::shape(OPERATION, what));
         }
         token = Some(next);

@@ -11,7 +11,7 @@ use aws_smithy_runtime_api::client::interceptors::dyn_dispatch_hint;
 
 /// An incomplete response.
 #[derive(Debug, thiserror::Error)]
-#[error("the reply breaks off")]
+#[error("the response was cut short")]
 struct Truncated;
 
 /// An SDK interceptor that rejects a successful response as truncated unless it ends with the given

@@ -10,7 +10,7 @@ use crate::options::{NO_PROXY, PROXY, check_url};
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "access_key_id",
-        "access key; with `secret_access_key`. Default: the SDK's chain",
+        "access key; with `secret_access_key`. Default: the AWS SDK's credential chain",
     ),
     Key::optional(
         "addr_type",
@@ -39,7 +39,7 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_family),
     Key::optional(
         "endpoint",
-        "URL of the API of EC2 or ECS, for every region. Default: the region's, or `AWS_ENDPOINT_URL_EC2`, `AWS_ENDPOINT_URL_ECS`, `AWS_ENDPOINT_URL`",
+        "URL of the EC2 or ECS API, used for all regions. Default: the regional endpoint, unless overridden by `AWS_ENDPOINT_URL_EC2`, `AWS_ENDPOINT_URL_ECS`, `AWS_ENDPOINT_URL`",
     )
     .checked(check_url),
     Key::optional(
@@ -51,7 +51,7 @@ pub(super) const KEYS: &[Key] = &[
     PROXY,
     Key::optional(
         "region",
-        "region, or several separated by commas. Default: that of the ECS task, of the instance, `AWS_REGION`, `AWS_DEFAULT_REGION`, that of the profile",
+        "region, or several separated by commas. Default, in this order: the region of this ECS task or instance, `AWS_REGION`, `AWS_DEFAULT_REGION`, the profile's region",
     ),
     Key::optional(
         "role_arn",
@@ -66,7 +66,7 @@ pub(super) const KEYS: &[Key] = &[
         "name of the session, shown to the role's owner; with `role_arn`. Default: `quorate`",
     )
     .checked(check_session),
-    Key::secret("session_token", "session token; with a key pair"),
+    Key::secret("session_token", "session token for a temporary access key"),
     Key::optional("session_token_file", "file with the session token"),
     Key::required("tag_key", "key of the tag to match"),
     Key::required(
@@ -90,14 +90,14 @@ fn check_cluster(text: &str) -> Result<(), String> {
     if is_arn && !name.is_empty() && is_of(name, 255, "-_") && is_of(text, 512, ":/-_") {
         return Ok(());
     }
-    Err("is the name of a cluster or its ARN".to_owned())
+    Err("must be a cluster name or ARN".to_owned())
 }
 
 fn check_family(text: &str) -> Result<(), String> {
     if is_of(text, 255, "-_") {
         return Ok(());
     }
-    Err("takes letters, digits, hyphens and underscores".to_owned())
+    Err("must contain only letters, digits, hyphens and underscores".to_owned())
 }
 
 fn check_role(text: &str) -> Result<(), String> {
@@ -105,19 +105,19 @@ fn check_role(text: &str) -> Result<(), String> {
     if is_role && !text.ends_with('/') && is_of(text, 2_048, ":/+=,.@_-") {
         return Ok(());
     }
-    Err("is an ARN such as `arn:aws:iam::123456789012:role/discover`".to_owned())
+    Err("must be an ARN such as `arn:aws:iam::123456789012:role/discover`".to_owned())
 }
 
 fn check_external_id(text: &str) -> Result<(), String> {
     if text.len() >= 2 && is_of(text, 1_224, "+=,.@:/_-") {
         return Ok(());
     }
-    Err("has 2 to 1,224 characters: letters, digits and `+=,.@:/_-`".to_owned())
+    Err("must have 2 to 1,224 characters: letters, digits and `+=,.@:/_-`".to_owned())
 }
 
 fn check_session(text: &str) -> Result<(), String> {
     if text.len() >= 2 && is_of(text, 64, "+=,.@_-") {
         return Ok(());
     }
-    Err("has 2 to 64 characters: letters, digits and `+=,.@_-`".to_owned())
+    Err("must have 2 to 64 characters: letters, digits and `+=,.@_-`".to_owned())
 }

@@ -48,8 +48,8 @@ use settings::Settings;
 const NAME: &str = "aws";
 
 const ABOUT: About = About {
-    finds: "running EC2 instances, or tasks of ECS, with a tag, in one region or several",
-    credentials: "the key pair of the query; `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; web identity; the profile of `AWS_PROFILE`; the container's; the instance's role; with any of them the role of `role_arn`",
+    finds: "running EC2 instances or ECS tasks with a tag, in one or more regions",
+    credentials: "the access key in the query; `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; web identity; the profile of `AWS_PROFILE`; the container's credentials; the instance's role; any of them can be used to assume `role_arn`",
     permissions: "`ec2:DescribeInstances` on `*`; with `service=ecs` instead `ecs:ListClusters` (not with `ecs_cluster`), `ecs:ListTasks` and `ecs:DescribeTasks`; with `role_arn` the role needs these, and the caller needs `sts:AssumeRole` on the role",
     link: "https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html",
 };

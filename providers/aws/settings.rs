@@ -102,7 +102,8 @@ fn service(query: &Query) -> Result<Service, QueryError> {
         }
     }
     if is_ecs && query.value("addr_type") == Some("public_v4") {
-        let why = "is not `public_v4` with `service=ecs`, which does not tell it";
+        let why =
+            "cannot be `public_v4` with `service=ecs`: ECS does not report public IPv4 addresses";
         return Err(wrong("addr_type", why));
     }
     Ok(if is_ecs { Service::Ecs } else { Service::Ec2 })
@@ -116,11 +117,11 @@ fn check_pair(query: &Query) -> Result<(), QueryError> {
     match (has("access_key_id"), has_secret) {
         (true, false) => Err(wrong(
             "secret_access_key",
-            "is missing beside `access_key_id`",
+            "is required with `access_key_id`",
         )),
         (false, true) => Err(wrong(
             "access_key_id",
-            "is missing beside `secret_access_key`",
+            "is required with `secret_access_key`",
         )),
         (false, false) if has_token => Err(wrong(
             "session_token",
@@ -175,7 +176,7 @@ fn check_region(region: &str, is_amazon: bool) -> Result<String, QueryError> {
     if !is_label {
         return Err(wrong(
             "region",
-            "takes letters, digits and hyphens, such as `eu-west-1`; commas between several",
+            "must contain only letters, digits and hyphens, such as `eu-west-1`; separate regions with commas",
         ));
     }
     if !is_amazon {

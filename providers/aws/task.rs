@@ -13,7 +13,7 @@ use super::transport::Transport;
 /// The environment variable with the task metadata URL. ECS sets it in every container.
 const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
 
-const OPERATION: &str = "ask the task for its region";
+const OPERATION: &str = "get the ECS task's region";
 
 /// The timeout for the task metadata request is the lookup's remaining time divided by this number.
 const SHARE: u32 = 3;

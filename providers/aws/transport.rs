@@ -182,7 +182,7 @@ impl Signed {
     /// Converts a request of the SDK.
     pub(super) fn from_sdk(request: HttpRequest) -> Result<Self, ResolveError> {
         let wrong = |what: &str| {
-            ResolveError::new(Kind::Internal, NAME, "make the request").with("cause", what)
+            ResolveError::new(Kind::Internal, NAME, "build the request").with("cause", what)
         };
         let request = request
             .try_into_http1x()

@@ -16,7 +16,7 @@ use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_stat
 use super::keys::Cloud;
 use super::login;
 
-const ASK: &str = "ask for the managed identity's token";
+const ASK: &str = "get a managed identity token";
 
 /// The address of a machine's metadata service.
 pub(super) const METADATA: &str = "http://169.254.169.254";
@@ -170,12 +170,12 @@ async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveErro
         let error = rest.error(Kind::Answer, ASK);
         return Err(error
             .with("status", &refusal.status.to_string())
-            .with("reply", "names no key of Azure Arc"));
+            .with("reply", "no Azure Arc key file in the challenge"));
     };
     let file = rest.lookup().io.files().read(path, ARC_KEY_BYTES_MAX).await;
     let file = file.map_err(|failed| {
         let error = rest.error(Kind::Credentials, ASK);
-        let cause = "only members of the group `himds` can read the keys of Azure Arc";
+        let cause = "only members of the group `himds` can read Azure Arc keys";
         error.with("cause", cause).with_source(failed)
     })?;
     let key = String::from_utf8(file.bytes).unwrap_or_default();

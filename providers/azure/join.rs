@@ -176,7 +176,7 @@ fn add_addresses(
     if !text.is_empty() {
         let ip: IpAddr = text.parse().map_err(|_no_address| {
             ResolveError::new(Kind::Answer, NAME, OPERATION)
-                .with("reply", "an address that is none")
+                .with("reply", "an invalid IP address")
                 .with("instance", &instance.label())
         })?;
         addresses.push(Address::private(ip));

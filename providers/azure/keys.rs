@@ -10,7 +10,7 @@ use crate::{Key, Query, QueryError};
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "client_id",
-        "client id of the application, or without a secret that of a user-assigned managed identity",
+        "client id of the application or, if no secret is set, of a user-assigned managed identity",
     )
     .variable("ARM_CLIENT_ID")
     .checked(check_word),
@@ -32,19 +32,19 @@ pub(super) const KEYS: &[Key] = &[
     .variable("OPT_IN_MSFT_TELEMETRY"),
     Key::optional(
         "resource_group",
-        "resource group; with `vm_scale_set`, or to look for tags in it alone",
+        "resource group; required with `vm_scale_set`; with tags, limits the search to this group",
     )
     .checked(check_word),
     Key::secret("secret_access_key", "secret of the application").variable("ARM_CLIENT_SECRET"),
     Key::optional("secret_access_key_file", "file with the secret"),
     Key::optional(
         "status",
-        "power states that count, separated by commas, or `any`; default: `running`",
+        "power states to include, separated by commas, or `any`; default: `running`",
     )
     .checked(|list| check_words(list, STATES, Some("any"))),
     Key::optional(
         "subscription_id",
-        "subscriptions, separated by commas; default: `ARM_SUBSCRIPTION_ID`, that of the machine",
+        "subscriptions, separated by commas; default: `ARM_SUBSCRIPTION_ID`, else this machine's subscription",
     )
     .variable("ARM_SUBSCRIPTION_ID")
     .checked(check_subscriptions),
@@ -53,7 +53,7 @@ pub(super) const KEYS: &[Key] = &[
         "name of the tag to match, on the machine or its interface; with `tag_value`",
     ),
     Key::optional("tag_value", "value of the tag to match; with `tag_name`"),
-    Key::optional("tenant_id", "directory of the application")
+    Key::optional("tenant_id", "the application's tenant (directory) id")
         .variable("ARM_TENANT_ID")
         .checked(check_word),
     Key::optional("vm_scale_set", "name of a scale set; with `resource_group`").checked(check_word),
@@ -154,10 +154,10 @@ fn wanted(query: &Query) -> Result<Wanted, QueryError> {
     match (tag, value("resource_group"), value("vm_scale_set")) {
         ((None, None), Some(group), Some(set)) => Ok(Wanted::Set { group, set }),
         ((Some(name), Some(value)), _, None) => Ok(Wanted::Tag { name, value }),
-        ((Some(_), None), _, _) => Err(wrong("tag_value", "is missing beside `tag_name`")),
-        ((None, Some(_)), _, _) => Err(wrong("tag_name", "is missing beside `tag_value`")),
+        ((Some(_), None), _, _) => Err(wrong("tag_value", "is required with `tag_name`")),
+        ((None, Some(_)), _, _) => Err(wrong("tag_name", "is required with `tag_value`")),
         ((None, None), None, Some(_)) => {
-            Err(wrong("resource_group", "is missing beside `vm_scale_set`"))
+            Err(wrong("resource_group", "is required with `vm_scale_set`"))
         }
         ((Some(_), Some(_)), _, Some(_)) => Err(wrong(
             "vm_scale_set",
@@ -165,7 +165,7 @@ fn wanted(query: &Query) -> Result<Wanted, QueryError> {
         )),
         ((None, None), _, None) => Err(wrong(
             "tag_name",
-            "is missing: `tag_name` and `tag_value`, or `resource_group` and `vm_scale_set`, say which machines are meant",
+            "is missing: select machines with `tag_name` and `tag_value`, or with `resource_group` and `vm_scale_set`",
         )),
     }
 }
@@ -181,7 +181,7 @@ fn check_word(text: &str) -> Result<(), String> {
     if is_name && text.chars().all(is_letter) {
         return Ok(());
     }
-    Err("takes letters, digits, `-`, `_`, `.` and parentheses".to_owned())
+    Err("must contain only letters, digits, `-`, `_`, `.` and parentheses".to_owned())
 }
 
 /// Checks a list of subscription ids.
@@ -189,7 +189,7 @@ pub(super) fn check_subscriptions(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_ascii_alphanumeric() || c == '-';
     let is_id = |one: &str| !one.is_empty() && one.len() <= 64 && one.chars().all(is_letter);
     match words(text).find(|one| !is_id(one)) {
-        Some(one) => Err(format!("is a list of subscription ids, not `{one}`")),
+        Some(one) => Err(format!("must be a list of subscription ids, not `{one}`")),
         None => Ok(()),
     }
 }

@@ -90,7 +90,7 @@ async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> 
     let file = file.map_err(|cause| error().with_source(cause))?;
     let text = String::from_utf8(file.bytes).unwrap_or_default();
     if text.trim().is_empty() {
-        return Err(error().with("cause", "it is empty, or no text"));
+        return Err(error().with("cause", "the file is empty or not text"));
     }
     Ok(Secret::new(text.trim()))
 }

@@ -98,7 +98,7 @@ pub(super) async fn list(
         Ok(()) => Ok(all),
         Err(error) if all.is_empty() || error.kind() == Kind::Answer => Err(error),
         Err(error) => {
-            seen.gap("the network interfaces that follow", error);
+            seen.gap("the remaining network interfaces", error);
             Ok(all)
         }
     }

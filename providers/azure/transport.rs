@@ -73,7 +73,7 @@ fn failure(operation: &'static str, error: Error) -> ResolveError {
     error
         .into_downcast::<ResolveError>()
         .unwrap_or_else(|error| {
-            let what = format!("another shape: {error}");
+            let what = format!("unexpected format: {error}");
             ResolveError::new(Kind::Answer, NAME, operation).with("reply", &what)
         })
 }

@@ -200,7 +200,7 @@ fn run(api: &Api, path: &str, words: &[&str], text: &str) -> Outcome<Run> {
     let figures = said.rsplit("@ ").next().unwrap_or_default();
     let figures: Vec<f64> = figures.split_whitespace().flat_map(str::parse).collect();
     let [user, system, peak] = figures.as_slice() else {
-        return Err(format!("GNU time says {said}").into());
+        return Err(format!("unexpected output from GNU time: {said}").into());
     };
     Ok(Run {
         found: String::from_utf8(output.stdout)?.split_whitespace().count(),

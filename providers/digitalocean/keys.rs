@@ -19,17 +19,17 @@ pub(super) const KEYS: &[Key] = &[
     ),
     Key::optional(
         "group_of",
-        "id of a droplet whose autoscale pool is wanted; then no tag is needed",
+        "droplet id: selects that droplet's autoscale pool, so no tag is needed",
     ),
     Key::optional("region", "slug of the region, such as `nyc3`; default: any"),
     Key::optional(
         "status",
-        "states that count, separated by commas: `active` (default), `new`, `off`, `archive`",
+        "states to include, separated by commas: `active` (default), `new`, `off`, `archive`",
     )
     .checked(|list| check_words(list, STATES, None)),
     Key::optional(
         "tag_name",
-        "tag of the droplets; empty takes every droplet of the account",
+        "tag of the droplets; an empty value selects every droplet of the account",
     ),
 ];
 

@@ -21,7 +21,7 @@ use crate::{
 const NAME: &str = "digitalocean";
 
 const ABOUT: About = About {
-    finds: "active droplets with a tag, or of an autoscale pool",
+    finds: "active droplets with a tag, or in an autoscale pool",
     credentials: "`api_token`, `api_token_file`, `DIGITALOCEAN_TOKEN`, `DIGITALOCEAN_ACCESS_TOKEN`",
     permissions: "a token with the scopes `droplet:read` and `tag:read`",
     link: "https://docs.digitalocean.com/reference/api/reference/droplets/",

@@ -18,7 +18,7 @@ use crate::{
 };
 
 const ABOUT: About = About {
-    finds: "running instances of Exoscale with a label, or of an instance pool, in one zone",
+    finds: "running Exoscale instances with a label, or in an instance pool, in one zone",
     credentials: "`api_key` and `api_secret`, or `EXOSCALE_API_KEY` and `EXOSCALE_API_SECRET`",
     permissions: "the operations `list-instances` and `get-private-network`",
     link: "https://openapi-v2.exoscale.com/",
@@ -26,17 +26,17 @@ const ABOUT: About = About {
 
 const KEYS: &[Key] = &[
     Key::optional("api_key", "id of the API key").variable("EXOSCALE_API_KEY"),
-    Key::secret("api_secret", "its secret").variable("EXOSCALE_API_SECRET"),
+    Key::secret("api_secret", "secret of the API key").variable("EXOSCALE_API_SECRET"),
     Key::optional("api_secret_file", "file with the secret"),
     Key::optional(
         "group_of",
-        "id of an instance whose instance pool is wanted; then no tag is needed",
+        "instance id: selects that instance's pool, so no tag is needed",
     ),
     Key::optional("tag_key", "key of the label to match"),
     Key::optional("tag_value", "value of the label to match"),
     Key::optional(
         "zone",
-        "zone, such as `ch-gva-2`; default: that of the instance",
+        "zone, such as `ch-gva-2`; default: this instance's zone",
     )
     .variable("EXOSCALE_ZONE"),
 ];

@@ -112,8 +112,9 @@ fn parse(path: &str, file: &File) -> Result<Source, ResolveError> {
     let text = crate::decode_text(&file.bytes);
     let text = text.map_err(|why| wrong(path).with("cause", &format!("it {why}")))?;
     // Report only the line number, because the parse error could quote secrets from the file.
-    let json: Value = serde_json::from_str(&text)
-        .map_err(|error| wrong(path).with("cause", &format!("no JSON at line {}", error.line())))?;
+    let json: Value = serde_json::from_str(&text).map_err(|error| {
+        wrong(path).with("cause", &format!("invalid JSON at line {}", error.line()))
+    })?;
     let text = |name: &str| json.get(name).and_then(Value::as_str).map(str::to_owned);
     let source = match text("type").as_deref() {
         Some("authorized_user") => {
@@ -155,7 +156,7 @@ async fn refresh(user: &User, rest: &Rest<'_>) -> Result<Secret, ResolveError> {
     let call = server.post(REFRESH, uri.path()).form(&form);
     let reply = call.exchange().await?;
     if matches!(reply.status, 400 | 401) {
-        let cause = "the refresh token is not accepted; log in again";
+        let cause = "the refresh token was rejected; log in again";
         return Err(error(Kind::Credentials).with("cause", cause));
     }
     let token = metadata::parse_token(&reply).filter(|_| reply.status == 200);

@@ -80,7 +80,7 @@ pub(super) async fn members(
         let error = session.rest().error(Kind::Absent, FIND);
         return Err(error
             .with("instance_group", group)
-            .with("cause", "there is no managed instance group of this name"));
+            .with("cause", "there is no managed instance group with this name"));
     }
     let mut members = Members::default();
     for scope in &scopes {

@@ -152,7 +152,7 @@ pub(super) fn instance(
     }
     let member = (zone.to_owned(), machine.name.clone());
     instance.dropped = if !settings.takes_zone(zone) {
-        Some(format!("is in {zone}, which `zone_pattern` leaves out"))
+        Some(format!("is in {zone}, which does not match `zone_pattern`"))
     } else if members.is_some_and(|members| !members.contains(&member)) {
         Some("is not in the instance group".to_owned())
     } else if let Some(tag) = lacks {
@@ -181,7 +181,7 @@ fn add_addresses(nic: &Nic, is_spare: bool, instance: &mut Instance) -> Result<(
     let mut add = |text: &str, of: fn(IpAddr) -> Address| -> Result<(), ResolveError> {
         let ip = text.parse().map_err(|_no_address| {
             ResolveError::new(Kind::Answer, NAME, call)
-                .with("reply", "an address that is none")
+                .with("reply", "an invalid IP address")
                 .with("instance", &label)
         })?;
         let mut address = of(ip);

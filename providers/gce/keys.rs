@@ -33,12 +33,12 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_text),
     Key::optional(
         "project_name",
-        "project id; default: that of the machine; outside Google Cloud that of `GOOGLE_CLOUD_PROJECT` or of the credentials file",
+        "project id; default: this machine's project; outside Google Cloud, `GOOGLE_CLOUD_PROJECT` or the project in the credentials file",
     )
     .checked(check_project),
     Key::optional(
         "status",
-        "states of an instance that count, separated by commas, or `any`; default: `RUNNING`",
+        "instance states to include, separated by commas, or `any`; default: `RUNNING`",
     )
     .checked(|list| check_words(list, STATES, Some("any"))),
     Key::optional("tag_value", "network tag to match").checked(check_text),
@@ -90,8 +90,8 @@ impl Settings {
         let group = query.value("instance_group").map(str::to_owned);
         let filter = filter(query)?;
         if filter.is_none() && group.is_none() {
-            let why = "is missing: one of `tag_value`, `label_key`, `filter` and `instance_group` \
-                       says which instances are meant";
+            let why = "is missing: set `tag_value`, `label_key`, `filter` or `instance_group` \
+                       to select instances";
             return Err(query.refusal("tag_value", why));
         }
         let zones = query.value("zone_pattern").map(anchored).transpose();
@@ -144,10 +144,10 @@ fn filter(query: &Query) -> Result<Option<String>, QueryError> {
     match (query.value("label_key"), query.value("label_value")) {
         (Some(key), Some(value)) => parts.push(format!("labels.{key}={}", quoted(value))),
         (Some(_), None) => {
-            return Err(query.refusal("label_value", "is missing beside `label_key`"));
+            return Err(query.refusal("label_value", "is required with `label_key`"));
         }
         (None, Some(_)) => {
-            return Err(query.refusal("label_key", "is missing beside `label_value`"));
+            return Err(query.refusal("label_key", "is required with `label_value`"));
         }
         (None, None) => {}
     }
@@ -175,7 +175,7 @@ fn check_text(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "has at most {NAME_CHARS_MAX} characters, all printable"
+        "must have at most {NAME_CHARS_MAX} characters, all printable"
     ))
 }
 
@@ -184,7 +184,7 @@ fn check_label_key(text: &str) -> Result<(), String> {
     if text.chars().count() <= NAME_CHARS_MAX && text.chars().all(is_letter) {
         return Ok(());
     }
-    Err("takes lower-case letters, digits, `-` and `_`".to_owned())
+    Err("must contain only lower-case letters, digits, `-` and `_`".to_owned())
 }
 
 fn check_name(text: &str) -> Result<(), String> {
@@ -194,7 +194,7 @@ fn check_name(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(
-        "is a name of lower-case letters, digits and hyphens, without its zone or region"
+        "must be a name of lower-case letters, digits and hyphens, without its zone or region"
             .to_owned(),
     )
 }
@@ -204,7 +204,7 @@ fn check_project(text: &str) -> Result<(), String> {
     if text.len() <= PROJECT_CHARS_MAX && text.chars().all(is_letter) {
         return Ok(());
     }
-    Err("is a project id such as `my-project-1`, not its title".to_owned())
+    Err("must be a project id such as `my-project-1`, not a display name".to_owned())
 }
 
 #[cfg(test)]

@@ -131,7 +131,7 @@ pub(super) async fn read(
     let error = |kind| session.rest().error(kind, list.operation);
     pages(session, list.operation, &path, &query, |page: Page| {
         if page.kind != list.kind {
-            return Err(error(Kind::Answer).with("reply", "another kind of list"));
+            return Err(error(Kind::Answer).with("reply", "a list with an unexpected `kind`"));
         }
         record_gaps(&page, settings, seen, error);
         for (name, scope) in page.items {

@@ -75,13 +75,13 @@ async fn ask(rest: &Rest<'_>, operation: &'static str, path: &str) -> Result<Rep
     let is_google = reply.header("metadata-flavor") == Some("Google");
     match reply.status {
         200 if is_google => Ok(reply),
-        404 if is_google => Err(error(Kind::Credentials).with(
-            "cause",
-            "the machine has no service account, or none by default",
-        )),
+        404 if is_google => {
+            Err(error(Kind::Credentials)
+                .with("cause", "the machine has no default service account"))
+        }
         401 | 403 => Err(error(Kind::Credentials).with("status", &reply.status.to_string())),
         status => Err(error(Kind::Answer)
             .with("status", &status.to_string())
-            .with("reply", "not of a metadata server")),
+            .with("reply", "not from a metadata server")),
     }
 }

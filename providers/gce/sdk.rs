@@ -20,7 +20,7 @@ use super::NAME;
 /// The OAuth scope. It is read-only, because a lookup changes nothing.
 const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
 
-const OPERATION: &str = "make a token";
+const OPERATION: &str = "get an access token";
 
 /// Fetches an access token. `json` is the content of a credentials file.
 pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {

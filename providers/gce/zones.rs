@@ -135,7 +135,7 @@ async fn one(
     let error = |kind| session.rest().error(kind, INSTANCES);
     lists::pages(session, INSTANCES, &path, &query, |page: Page| {
         if page.kind != "compute#instanceList" {
-            return Err(error(Kind::Answer).with("reply", "another kind of list"));
+            return Err(error(Kind::Answer).with("reply", "a list with an unexpected `kind`"));
         }
         if let Some(error) = page.warning.and_then(|warning| warning.error(error)) {
             seen.gap(format!("zone {zone}"), error);

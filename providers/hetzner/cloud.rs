@@ -130,7 +130,7 @@ async fn named_network(rest: &Rest<'_>) -> Result<Option<Network>, ResolveError>
         None => Err(rest
             .error(Kind::Answer, NETWORKS)
             .with("network", name)
-            .with("reply", "the project has no network of this name")),
+            .with("reply", "the project has no network with this name")),
     }
 }
 

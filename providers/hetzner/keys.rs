@@ -29,12 +29,12 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("robot_user", "user of the web service; for `role=robot`"),
     Key::optional(
         "role",
-        "`hcloud` (default): servers of the cloud; `robot`: dedicated servers",
+        "`hcloud` (default): cloud servers; `robot`: dedicated servers",
     )
     .choices(&["hcloud", "robot"]),
     Key::optional(
         "status",
-        "states of cloud servers that count, separated by commas; default: `running`",
+        "cloud server states to include, separated by commas; default: `running`",
     )
     .checked(|list| check_words(list, STATES, None)),
 ];
@@ -69,9 +69,9 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     ];
     let of_robot = ["robot_password", "robot_password_file", "robot_user"];
     let (others, role) = if is_robot(query) {
-        (&of_cloud[..], "is for `role=hcloud`")
+        (&of_cloud[..], "applies only to `role=hcloud`")
     } else {
-        (&of_robot[..], "is for `role=robot`")
+        (&of_robot[..], "applies only to `role=robot`")
     };
     if let Some(key) = others.iter().find(|key| query.value(key).is_some()) {
         return Err(query.refusal(key, role));
@@ -115,7 +115,7 @@ impl<'a> Wanted<'a> {
                 Some(beginning) => name.starts_with(beginning),
                 None => name == pattern,
             });
-        (!is_named).then(|| "has another name".to_owned())
+        (!is_named).then(|| "does not match `name`".to_owned())
     }
 
     /// Returns why a cloud server in this state is excluded, or `None` if it matches.

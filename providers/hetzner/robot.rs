@@ -57,7 +57,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let user = lookup.value("robot_user");
     let (Some(user), Some(password)) = (user, lookup.secret("robot_password").await?) else {
         let error = rest.error(Kind::Credentials, "log in");
-        return Err(error.with("cause", "`robot_user` and `robot_password` are needed"));
+        return Err(error.with("cause", "`robot_user` and `robot_password` are required"));
     };
     let rest = rest.with_basic(&user, &password).with_judge(judge);
     let call = rest.get(OPERATION, "server");

@@ -63,7 +63,7 @@ async fn location_state_and_name_drop_with_their_reason() {
     assert_eq!(fate(&answer, "public-1"), dropped("is not in fsn1"));
     let answer = two_pages("name=server-*").await;
     assert_eq!(shown(&answer), ["10.0.0.2"]);
-    assert_eq!(fate(&answer, "v6-only"), dropped("has another name"));
+    assert_eq!(fate(&answer, "v6-only"), dropped("does not match `name`"));
 }
 
 #[tokio::test]
@@ -90,7 +90,7 @@ async fn a_network_that_is_not_there_is_an_error_and_not_an_empty_list() {
     let error = tape.resolve(&format!("{QUERY} network=pears")).await;
     assert_eq!(
         error.unwrap_err().to_string(),
-        "hetzner: find the network: the answer makes no sense (network: pears, reply: the project has no network of this name)"
+        "hetzner: find the network: the answer makes no sense (network: pears, reply: the project has no network with this name)"
     );
     tape.finish();
 }
@@ -151,7 +151,7 @@ async fn dedicated_servers_that_are_ready_are_found_by_name() {
     assert_eq!(answer.contacts[0].zone.as_deref(), Some("nbg1"));
     assert_eq!(fate(&answer, "db-3"), dropped("is in process"));
     assert_eq!(fate(&answer, "db-4"), dropped("is cancelled"));
-    assert_eq!(fate(&answer, "mail"), dropped("has another name"));
+    assert_eq!(fate(&answer, "mail"), dropped("does not match `name`"));
     assert!(answer.is_complete());
     let answer = tape.resolve(&format!("{DEDICATED} location=fsn1")).await;
     assert_eq!(shown(&answer.unwrap()), ["123.123.123.124"]);

@@ -20,7 +20,7 @@ use crate::{
 };
 
 const ABOUT: About = About {
-    finds: "running instances of IBM Cloud VPC with a tag, or of an instance group, in one region",
+    finds: "running IBM Cloud VPC instances with a tag, or in an instance group, in one region",
     credentials: "`api_key`, `api_key_file`, `IBMCLOUD_API_KEY`; the default trusted profile of the instance",
     permissions: "the role `Viewer` on VPC Infrastructure Services",
     link: "https://cloud.ibm.com/apidocs/vpc/latest",
@@ -31,11 +31,11 @@ const KEYS: &[Key] = &[
     Key::optional("api_key_file", "file with the key"),
     Key::optional(
         "group_of",
-        "id of an instance whose instance group is wanted; then no tag is needed",
+        "instance id: selects that instance's group, so no tag is needed",
     ),
     Key::optional(
         "region",
-        "region, such as `eu-de`; default: that of the instance",
+        "region, such as `eu-de`; default: this instance's region",
     )
     .variable("IBMCLOUD_REGION"),
     Key::optional(

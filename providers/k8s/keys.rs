@@ -8,7 +8,7 @@ use crate::{Key, Query, QueryError, place};
 
 /// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
-    Key::optional("cluster_domain", "domain of the cluster's names; default: `cluster.local`")
+    Key::optional("cluster_domain", "the cluster's DNS domain; default: `cluster.local`")
         .checked(check_name),
     Key::optional("context", "context of the kubeconfig; default: its current one"),
     Key::optional("field_selector", "field selector for the pods, in the syntax of Kubernetes"),
@@ -24,7 +24,7 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_bool),
     Key::optional(
         "hostname",
-        "`true` for DNS names of pods with `hostname` and `subdomain`, as StatefulSets make them; default: `false`",
+        "`true` for DNS names of pods with `hostname` and `subdomain`, such as those of a StatefulSet; default: `false`",
     )
     .checked(check_bool),
     Key::optional(
@@ -43,7 +43,7 @@ pub(super) const KEYS: &[Key] = &[
         "namespace; `own` for the pod's or the context's, `*` for all; default: `default`",
     )
     .checked(check_namespace),
-    Key::optional("port_name", "name of the port to join at"),
+    Key::optional("port_name", "name of the port to use for joining"),
     Key::optional("replicas", "number of pods; for `source=ordinal`").checked(check_replicas),
     Key::optional(
         "service",
@@ -52,7 +52,7 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_label),
     Key::optional(
         "source",
-        "`pods` (default), `endpointslice` of a `service`, `service_dns`: the same by DNS, or `ordinal`: names of a StatefulSet's pods without a call",
+        "`pods` (default), `endpointslice` of a `service`, `service_dns`: the same by DNS, or `ordinal`: names of a StatefulSet's pods, without using the API",
     )
     .choices(&["pods", "endpointslice", "service_dns", "ordinal"]),
     Key::optional("start", "first ordinal; for `source=ordinal`; default: 0").checked(check_number),
@@ -127,22 +127,25 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let wrong = |key, why: String| Err(query.refusal(key, why));
     let mut useless = useless.iter().copied().flatten();
     if let Some(key) = useless.find(|key| query.value(key).is_some()) {
-        return wrong(key, format!("has no meaning with `source={source}`"));
+        return wrong(key, format!("has no effect with `source={source}`"));
     }
     let is_by_name = matches!(source, "ordinal" | "service_dns");
     if is_by_name && query.value("namespace") == Some("*") {
         return wrong(
             "namespace",
-            format!("is one namespace with `source={source}`"),
+            format!("must be a single namespace with `source={source}`"),
         );
     }
     if query.value("group_of").is_some() && query.value("namespace") == Some("*") {
-        return wrong("namespace", "is one namespace with `group_of`".to_owned());
+        return wrong(
+            "namespace",
+            "must be a single namespace with `group_of`".to_owned(),
+        );
     }
     let is_named = query.value("hostname").and_then(go_bool) == Some(true);
     let by_address = ["addr", "host_network", "network"];
     match by_address.iter().find(|key| query.value(key).is_some()) {
-        Some(key) if is_named => wrong(key, "has no meaning with `hostname=true`".to_owned()),
+        Some(key) if is_named => wrong(key, "has no effect with `hostname=true`".to_owned()),
         _ => Ok(()),
     }
 }
@@ -184,7 +187,7 @@ const fn rules(source: &str) -> (Names, &'static [Names]) {
 fn check_bool(text: &str) -> Result<(), String> {
     match go_bool(text) {
         Some(_either) => Ok(()),
-        None => Err(format!("is `true` or `false`, not `{text}`")),
+        None => Err(format!("must be `true` or `false`, not `{text}`")),
     }
 }
 
@@ -192,7 +195,7 @@ fn check_label(text: &str) -> Result<(), String> {
     if place::is_name(text) && !text.contains('.') {
         return Ok(());
     }
-    Err(format!("is the name of an object, not `{text}`"))
+    Err(format!("must be a Kubernetes object name, not `{text}`"))
 }
 
 fn check_namespace(text: &str) -> Result<(), String> {
@@ -206,14 +209,14 @@ fn check_name(text: &str) -> Result<(), String> {
     if place::is_name(text) {
         return Ok(());
     }
-    Err(format!("is a domain, not `{text}`"))
+    Err(format!("must be a DNS name, not `{text}`"))
 }
 
 fn check_replicas(text: &str) -> Result<(), String> {
     match text.parse::<u32>() {
         Ok(count) if (1..=REPLICAS_MAX).contains(&count) => Ok(()),
         _ => Err(format!(
-            "is a number from 1 to {REPLICAS_MAX}, not `{text}`"
+            "must be a number from 1 to {REPLICAS_MAX}, not `{text}`"
         )),
     }
 }
@@ -222,6 +225,6 @@ fn check_number(text: &str) -> Result<(), String> {
     // The number must be small enough that the highest ordinal does not overflow.
     match text.parse::<u32>() {
         Ok(count) if count <= 1_000_000 => Ok(()),
-        _ => Err(format!("is a number from 0 to 1000000, not `{text}`")),
+        _ => Err(format!("must be a number from 0 to 1000000, not `{text}`")),
     }
 }

@@ -189,7 +189,7 @@ pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String>
     let name = wanted.map(str::to_owned).or(file.current_context);
     let name = name
         .filter(|name| !name.is_empty())
-        .ok_or("has no `current-context`; name one by `context`")?;
+        .ok_or("has no `current-context`; select one with `context`")?;
     let mut contexts = file.contexts.into_iter().flatten();
     let context = contexts.find(|one| one.name == name);
     let Some(NamedContext { context, .. }) = context else {
@@ -282,7 +282,7 @@ mod tests {
             (
                 "{}",
                 None,
-                "has no `current-context`; name one by `context`",
+                "has no `current-context`; select one with `context`",
             ),
             ("- hush", None, "is not a valid kubeconfig"),
             ("users: hush", None, "is not a valid kubeconfig"),

@@ -125,7 +125,7 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
         }),
         None => Err(failed("find the cluster").with(
             "cause",
-            "no kubeconfig (`kubeconfig`, KUBECONFIG, ~/.kube/config), and this is no pod",
+            "no kubeconfig (`kubeconfig`, KUBECONFIG, ~/.kube/config), and not running in a pod",
         )),
     }
 }
@@ -217,11 +217,11 @@ fn check_cluster(lookup: Lookup<'_>, cluster: &Cluster) -> Result<(), &'static s
     let skips_verify = cluster.insecure_skip_tls_verify && !is_given(lookup, "ca_file");
     if skips_verify && cluster.server.starts_with("https") {
         return Err(
-            "has `insecure-skip-tls-verify`, which is not done; name the server's CA by `ca_file`",
+            "has `insecure-skip-tls-verify`, which is not supported; set `ca_file` to the server's CA",
         );
     }
     if cluster.proxy_url.is_some() && !is_given(lookup, "proxy") {
-        return Err("has `proxy-url`, which is not read; name it by `proxy`");
+        return Err("has `proxy-url`, which is not supported; set `proxy` instead");
     }
     Ok(())
 }
@@ -245,7 +245,11 @@ async fn login_of(
     let identity = match (chain, key) {
         (Some(chain_pem), Some(key_pem)) => Some(Identity { chain_pem, key_pem }),
         (None, None) => None,
-        _ => return Err(wrong("has half of a client certificate and key")),
+        _ => {
+            return Err(wrong(
+                "must have both a client certificate and its key, or neither",
+            ));
+        }
     };
     let password = user.username.clone().zip(user.password.clone());
     Ok(Login {
@@ -266,7 +270,9 @@ async fn pem(
         (Some(data), _) => match BASE64_STANDARD.decode(data.trim()) {
             Ok(pem) => Ok(Some(pem)),
             // The decoder's error is dropped, because it may quote a secret.
-            Err(_with_values) => Err(wrong("has data of a certificate or key that is no base64")),
+            Err(_with_values) => Err(wrong(
+                "has certificate or key data that is not valid base64",
+            )),
         },
         (None, Some(path)) => read(lookup, Path::new(path)).await.map(Some),
         (None, None) => Ok(None),

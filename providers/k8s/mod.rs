@@ -29,8 +29,8 @@ use crate::{
 const NAME: &str = "k8s";
 
 const ABOUT: About = About {
-    finds: "running pods of Kubernetes by labels, endpoints of a Service, or pods of a StatefulSet",
-    credentials: "`token`, `token_file`; else of `kubeconfig`, `KUBECONFIG`, `~/.kube/config`: token, client certificate, password or program; else the pod's service account",
+    finds: "running Kubernetes pods by label, endpoints of a Service, or pods of a StatefulSet",
+    credentials: "`token`, `token_file`; else from `kubeconfig`, `KUBECONFIG`, `~/.kube/config`: token, client certificate, password or credential plugin; else the pod's service account",
     permissions: "`list` on `pods`; for `source=endpointslice` on `endpointslices` of `discovery.k8s.io`; for `source=service_dns` and `source=ordinal` none",
     link: "https://kubernetes.io/docs/reference/kubernetes-api/",
 };
@@ -92,7 +92,7 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         seen.push(match &controller {
             Some(name) if pod.controller() != controller => pod
                 .instance(&wanted)
-                .drop_because(format!("is not of the {name}")),
+                .drop_because(format!("does not belong to the {name}")),
             _ => pod.instance(&wanted),
         });
     };

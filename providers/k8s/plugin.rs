@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(15);
 /// Maximum size of the program's output. A token and a certificate have 10 KiB.
 const OUTPUT_BYTES_MAX: usize = 256 << 10;
 
-const OPERATION: &str = "run the kubeconfig's program for credentials";
+const OPERATION: &str = "run the kubeconfig's credential plugin";
 
 const VERSIONS: &[&str] = &[
     "client.authentication.k8s.io/v1",
@@ -67,7 +67,8 @@ pub(super) async fn run(
     let about = about.then(|| about_cluster(cluster, login.roots_pem.as_deref()));
     let command = command(lookup, plugin, about);
     let output = lookup.io.exec().run(command).await;
-    let output = output.map_err(|error| wrong("it did not run to its end").with_source(error))?;
+    let output =
+        output.map_err(|error| wrong("it failed to start or finish").with_source(error))?;
     if output.code != Some(0) {
         let code = output
             .code

@@ -9,7 +9,7 @@ use crate::{AddressKind, Instance, Key, Query};
 pub(super) const KEYS: &[Key] = &[
     Key::optional(
         "address_type",
-        "`private_v4` (default; the VPC's if there is no other), `vpc_v4`, `public_v4` or `public_v6`",
+        "`private_v4` (default; falls back to the VPC address), `vpc_v4`, `public_v4` or `public_v6`",
     )
     .checked(check_kind),
     Key::secret("api_token", "token").variable("LINODE_TOKEN"),
@@ -20,7 +20,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("region", "region, such as `eu-central`; default: any"),
     Key::optional(
         "status",
-        "states that count, separated by commas; default: `running`",
+        "states to include, separated by commas; default: `running`",
     )
     .checked(|list| check_words(list, STATES, None)),
     Key::optional(
@@ -82,11 +82,11 @@ fn check_kind(text: &str) -> Result<(), String> {
     match text {
         "private_v4" | "public_v4" | "public_v6" | "vpc_v4" => Ok(()),
         "private_v6" => Err(
-            "is not `private_v6`: that is a link-local address, which nobody can reach without the name of an interface"
+            "cannot be `private_v6`: that is a link-local address, which is unreachable without an interface name"
                 .to_owned(),
         ),
         _ => Err(format!(
-            "is one of private_v4, public_v4, public_v6, vpc_v4, not `{text}`"
+            "must be one of private_v4, public_v4, public_v6, vpc_v4, not `{text}`"
         )),
     }
 }

@@ -25,7 +25,7 @@ use crate::{
 const NAME: &str = "oci";
 
 const ABOUT: About = About {
-    finds: "running instances of Oracle Cloud with a tag, in one compartment and region",
+    finds: "running Oracle Cloud instances with a tag, in one compartment and region",
     credentials: "the profile of `config_file`, `OCI_CLI_CONFIG_FILE` or `~/.oci/config`; the instance's own, if it is in a dynamic group",
     permissions: "`inspect instances`, `inspect vnic-attachments` and `inspect vnics` in the compartment",
     link: "https://docs.oracle.com/en-us/iaas/api/#/en/iaas/20160918/Instance/ListInstances",
@@ -34,18 +34,18 @@ const ABOUT: About = About {
 const KEYS: &[Key] = &[
     Key::optional(
         "compartment_id",
-        "OCID of the compartment; default: that of the instance, else the root of the tenancy",
+        "OCID of the compartment; default: this instance's compartment, else the root of the tenancy",
     ),
     Key::optional(
         "config_file",
-        "file with a user's login; default: `~/.oci/config`",
+        "OCI configuration file with a user's credentials; default: `~/.oci/config`",
     )
     .variable("OCI_CLI_CONFIG_FILE"),
-    Key::optional("profile", "section of that file; default: `DEFAULT`")
+    Key::optional("profile", "section of `config_file`; default: `DEFAULT`")
         .variable("OCI_CLI_PROFILE"),
     Key::optional(
         "region",
-        "region, such as `eu-frankfurt-1`; default: that of the instance, of the variable, of the file",
+        "region, such as `eu-frankfurt-1`; default: this instance's region, else `OCI_CLI_REGION`, else the profile's region",
     )
     .variable("OCI_CLI_REGION"),
     Key::filled(

@@ -14,11 +14,14 @@ pub(super) const KEYS: &[Key] = &[
         "id of an application credential",
     )
     .variable("OS_APPLICATION_CREDENTIAL_ID"),
-    Key::secret("application_credential_secret", "its secret")
-        .variable("OS_APPLICATION_CREDENTIAL_SECRET"),
+    Key::secret(
+        "application_credential_secret",
+        "secret of the application credential",
+    )
+    .variable("OS_APPLICATION_CREDENTIAL_SECRET"),
     Key::optional(
         "application_credential_secret_file",
-        "file with its secret; read again for each lookup",
+        "file with the secret; read again for each lookup",
     ),
     Key::optional(
         "auth_url",
@@ -31,14 +34,15 @@ pub(super) const KEYS: &[Key] = &[
         "id of the domain of user and project; default: `default`",
     )
     .variable("OS_DOMAIN_ID"),
-    Key::optional("domain_name", "name of that domain").variable("OS_DOMAIN_NAME"),
+    Key::optional("domain_name", "name of the domain of user and project")
+        .variable("OS_DOMAIN_NAME"),
     Key::optional(
         "group_of",
-        "id of a server whose server group is wanted; then no tag is needed",
+        "server id: selects that server's group, so no tag is needed",
     ),
     Key::optional(
         "insecure",
-        "only `false`: certificates are always checked; `ca_file` names your own CA",
+        "only `false`: certificates are always checked; use `ca_file` for a private CA",
     )
     .checked(check_insecure),
     Key::secret("password", "password of the user").variable("OS_PASSWORD"),
@@ -48,11 +52,11 @@ pub(super) const KEYS: &[Key] = &[
     ),
     Key::optional(
         "project_id",
-        "id of the project; default: that of the instance",
+        "id of the project; default: this instance's project",
     )
     .variable("OS_PROJECT_ID"),
     Key::optional("project_name", "name of the project").variable("OS_PROJECT_NAME"),
-    Key::optional("region", "region; default: the only one of the cloud")
+    Key::optional("region", "region; may be omitted if the cloud has only one")
         .variable("OS_REGION_NAME"),
     Key::optional("tag_key", "key of the metadata pair to match"),
     Key::optional("tag_value", "value of the metadata pair to match"),
@@ -62,12 +66,15 @@ pub(super) const KEYS: &[Key] = &[
         "file with the token; read again for each lookup",
     ),
     Key::optional("user_name", "user").variable("OS_USERNAME"),
-    Key::optional("username", "the same as `user_name`"),
+    Key::optional("username", "alias of `user_name`"),
 ];
 
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     if query.value("user_name").is_some() && query.value("username").is_some() {
-        return Err(query.refusal("username", "is the same as `user_name`; give one of them"));
+        return Err(query.refusal(
+            "username",
+            "is an alias of `user_name`; set only one of them",
+        ));
     }
     group::check(query, &["tag_key", "tag_value"])
 }
@@ -75,7 +82,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
 fn check_auth_url(text: &str) -> Result<(), String> {
     check_url(text)?;
     if text.trim_end_matches('/').ends_with("/v2.0") {
-        return Err("points to version 2, which was removed; end it in `/v3`".to_owned());
+        return Err("points to version 2, which was removed; use `/v3`".to_owned());
     }
     Ok(())
 }
@@ -85,7 +92,7 @@ fn check_insecure(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(
-        "is not supported: certificates are always checked; name the cloud's CA in `ca_file`"
+        "is not supported: certificates are always checked; set `ca_file` to the cloud's CA"
             .to_owned(),
     )
 }

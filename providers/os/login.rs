@@ -76,7 +76,7 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
         Some(_told) => machine::searched(lookup, "region", &region),
         None => lookup
             .io
-            .searched(&format!("region {region} (the only one of the cloud)")),
+            .searched(&format!("region {region} (the cloud's only region)")),
     }
     Ok(rest.at(&url)?.with_header("x-auth-token", &token))
 }
@@ -161,7 +161,10 @@ fn endpoint(
 ) -> Result<(String, String), ResolveError> {
     let Some(catalog) = token.catalog else {
         let error = rest.error(Kind::Query, FIND);
-        return Err(error.with("cause", "the login is for no project; give `project_id`"));
+        return Err(error.with(
+            "cause",
+            "the token is not scoped to a project; set `project_id`",
+        ));
     };
     let services = catalog.into_iter().filter(|one| one.kind == "compute");
     let endpoints = services.flat_map(|service| service.endpoints);

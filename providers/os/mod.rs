@@ -25,7 +25,7 @@ const NAME: &str = "os";
 
 const ABOUT: About = About {
     finds: "active servers of an OpenStack project, such as one of OVH Public Cloud, with a metadata pair",
-    credentials: "`application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; each also by the variable `OS_...` that OpenStack's own programs read",
+    credentials: "`application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables that OpenStack's own tools read",
     permissions: "the role `reader` on the project",
     link: "https://docs.openstack.org/api-ref/compute/#list-servers-detailed",
 };

@@ -164,5 +164,5 @@ fn check_token(text: &str) -> Result<(), String> {
     if is_token {
         return Ok(());
     }
-    Err("has the form `USER@REALM!ID=SECRET`".to_owned())
+    Err("must have the form `USER@REALM!ID=SECRET`".to_owned())
 }

@@ -11,7 +11,7 @@ pub(super) const KEYS: &[Key] = &[
         .variable("SCW_DEFAULT_PROJECT_ID"),
     Key::optional(
         "region",
-        "region, all of whose zones are searched, such as `fr-par`; `par1` and `ams1` are the first zones of Paris and Amsterdam; default: that of the instance, else `par1`",
+        "region, all of whose zones are searched, such as `fr-par`; `par1` and `ams1` are the first zones of Paris and Amsterdam; default: this instance's region, else `par1`",
     )
     .variable("SCW_DEFAULT_REGION")
     .checked(check_region),
@@ -60,7 +60,7 @@ fn check_region(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "is one of fr-par, it-mil, nl-ams, pl-waw, par1, ams1, not `{text}`; give zones of another region as `zone`"
+        "must be one of fr-par, it-mil, nl-ams, pl-waw, par1, ams1, not `{text}`; for another region, list its zones in `zone`"
     ))
 }
 
@@ -68,7 +68,7 @@ fn check_zones(list: &str) -> Result<(), String> {
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_zone = |text: &str| text.split('-').count() == 3 && text.chars().all(is_name);
     match list.split(',').map(str::trim).find(|zone| !is_zone(zone)) {
-        Some(wrong) => Err(format!("has zones such as `fr-par-1`, not `{wrong}`")),
+        Some(wrong) => Err(format!("must list zones such as `fr-par-1`, not `{wrong}`")),
         None => Ok(()),
     }
 }
@@ -76,7 +76,7 @@ fn check_zones(list: &str) -> Result<(), String> {
 /// Rejects a tag that contains a comma, because the API uses commas to separate tags.
 fn check_tag(text: &str) -> Result<(), String> {
     if text.contains(',') {
-        return Err("is one tag, without a comma".to_owned());
+        return Err("must be a single tag, without a comma".to_owned());
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ use crate::{
 const NAME: &str = "scaleway";
 
 const ABOUT: About = About {
-    finds: "running instances of Scaleway with a tag, in one region or some zones",
+    finds: "running Scaleway instances with a tag, in one region or a list of zones",
     credentials: "`token`, `token_file`, `SCW_SECRET_KEY`",
     permissions: "a secret key with the permission sets `InstancesReadOnly` and, for private networks, `IPAMReadOnly`",
     link: "https://www.scaleway.com/en/developers/api/instances/",

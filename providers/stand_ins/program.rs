@@ -151,7 +151,7 @@ impl Program {
             }
         });
         if let Err(status) = ready.await {
-            panic!("{name} ended by itself with {status}");
+            panic!("{name} exited unexpectedly with {status}");
         }
     }
 }
@@ -165,7 +165,7 @@ impl Drop for Program {
             let log = std::fs::read_to_string(&self.log).unwrap_or_default();
             let first = log.lines().count().saturating_sub(LINES);
             let last: Vec<&str> = log.lines().skip(first).collect();
-            println!("the last of {}:\n{}", self.name, last.join("\n"));
+            println!("last log lines of {}:\n{}", self.name, last.join("\n"));
         }
     }
 }

@@ -22,28 +22,32 @@ use crate::{
 const NAME: &str = "tencentcloud";
 
 const ABOUT: About = About {
-    finds: "running instances of Tencent Cloud with a tag, in one region",
+    finds: "running Tencent Cloud instances with a tag, in one region",
     credentials: "`access_key_id` and `access_key_secret`, or `TENCENTCLOUD_SECRET_ID` and `TENCENTCLOUD_SECRET_KEY`; the role of the instance",
     permissions: "`cvm:DescribeInstances`; for a scaling group also `as:DescribeAutoScalingInstances`",
     link: "https://www.tencentcloud.com/document/api/213/33258",
 };
 
 const KEYS: &[Key] = &[
-    Key::optional("access_key_id", "id of the key pair").variable("TENCENTCLOUD_SECRET_ID"),
-    Key::secret("access_key_secret", "secret of the key pair").variable("TENCENTCLOUD_SECRET_KEY"),
+    Key::optional("access_key_id", "access key id").variable("TENCENTCLOUD_SECRET_ID"),
+    Key::secret("access_key_secret", "access key secret").variable("TENCENTCLOUD_SECRET_KEY"),
     Key::optional("access_key_secret_file", "file with the secret"),
     Key::optional("address_type", "`private_v4` (default) or `public_v4`")
         .choices(&["private_v4", "public_v4"]),
     Key::optional(
         "group_of",
-        "id of an instance whose scaling group is wanted; then no tag is needed",
+        "instance id: selects that instance's scaling group, so no tag is needed",
     ),
     Key::optional(
         "region",
-        "region, such as `ap-guangzhou`; default: that of the instance",
+        "region, such as `ap-guangzhou`; default: this instance's region",
     )
     .variable("TENCENTCLOUD_REGION"),
-    Key::secret("security_token", "token of a temporary key pair").variable("TENCENTCLOUD_TOKEN"),
+    Key::secret(
+        "security_token",
+        "security token for a temporary access key",
+    )
+    .variable("TENCENTCLOUD_TOKEN"),
     Key::optional("tag_key", "key of the tag to match"),
     Key::optional("tag_value", "value of the tag to match"),
 ];

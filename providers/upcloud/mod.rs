@@ -17,7 +17,7 @@ use crate::{
 };
 
 const ABOUT: About = About {
-    finds: "started servers of UpCloud with a label, or of a server group",
+    finds: "started UpCloud servers with a label, or in a server group",
     credentials: "`api_token`, `api_token_file`, `UPCLOUD_TOKEN`",
     permissions: "a token of an account with access to the servers",
     link: "https://developers.upcloud.com/1.3/8-servers/",
@@ -28,7 +28,7 @@ const KEYS: &[Key] = &[
     Key::optional("api_token_file", "file with the token"),
     Key::optional(
         "group_of",
-        "id of a server whose server group is wanted; then no tag is needed",
+        "server id: selects that server's group, so no tag is needed",
     ),
     Key::optional("tag_key", "key of the label to match"),
     Key::optional("tag_value", "value of the label to match"),

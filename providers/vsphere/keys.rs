@@ -11,7 +11,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("host", "vCenter, with an optional port").variable("VSPHERE_SERVER"),
     Key::optional(
         "insecure_ssl",
-        "only `false`: certificates are always checked; `ca_file` names your own CA",
+        "only `false`: certificates are always checked; use `ca_file` for a private CA",
     )
     .checked(check_insecure),
     Key::secret("password", "password of the user").variable("VSPHERE_PASSWORD"),
@@ -22,7 +22,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::filled("tag_name", "name of the tag"),
     Key::optional(
         "timeout",
-        "time for the whole lookup, such as `10s`, if that is shorter than usual",
+        "timeout for the whole lookup, such as `10s`; can only shorten the default",
     )
     .checked(|text| time::duration(text).map(drop)),
     Key::optional("user", "user, such as `reader@vsphere.local`").variable("VSPHERE_USER"),
@@ -33,7 +33,7 @@ fn check_insecure(text: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(
-        "is not supported: certificates are always checked; name vCenter's CA in `ca_file`"
+        "is not supported: certificates are always checked; set `ca_file` to vCenter's CA"
             .to_owned(),
     )
 }

@@ -104,7 +104,7 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     for id in &ids {
         if !found.iter().any(|machine| machine.vm == *id) {
             let error = rest.error(Kind::Denied, MACHINES);
-            let why = "the tag is on it, and the list of machines does not have it";
+            let why = "the machine has the tag but is missing from the list of machines";
             seen.gap(format!("machine {id}"), error.with("cause", why));
         }
     }

@@ -85,5 +85,8 @@ async fn named(
     // Return a retryable error, because the object may be created later. An empty result would hide
     // a misspelt name.
     let error = rest.error(Kind::Answer, operation).with("name", wanted);
-    Err(error.with("reply", "vCenter shows this user nothing of this name"))
+    Err(error.with(
+        "reply",
+        "this user cannot see any vCenter object with this name",
+    ))
 }

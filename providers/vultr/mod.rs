@@ -17,7 +17,7 @@ use crate::{
 const NAME: &str = "vultr";
 
 const ABOUT: About = About {
-    finds: "running instances of Vultr with a tag",
+    finds: "running Vultr instances with a tag",
     credentials: "`api_key`, `api_key_file`, `VULTR_API_KEY`",
     permissions: "an API key whose access control allows the addresses of the machines",
     link: "https://www.vultr.com/api/#tag/instances/operation/list-instances",

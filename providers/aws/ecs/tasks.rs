@@ -152,7 +152,7 @@ fn unwanted(task: &Task, settings: &Settings, has_no_address: bool) -> Option<St
         return Some(format!("is not tagged {key}={value}"));
     }
     if task.desired_status != RUNNING {
-        return Some(format!("is to be {}", task.desired_status));
+        return Some(format!("has the desired status {}", task.desired_status));
     }
     let state = task.last_status.as_deref().unwrap_or_default();
     match state {

@@ -121,7 +121,7 @@ async fn what_the_vendor_said_of_a_task_comes_with_its_fate() {
         ("2", "10.1.0.2"),
         ("3", "is not tagged role=server"),
         ("4", "is PROVISIONING and has no address yet"),
-        ("5", "is to be STOPPED"),
+        ("5", "has the desired status STOPPED"),
     ];
     let wanted = wanted.map(|(id, why)| (id.to_owned(), why.to_owned()));
     assert_eq!(fates(&answer), wanted);

@@ -221,7 +221,10 @@ async fn no_other_file_is_read_for_arc() {
         "/var/opt/azcmagent/tokens/1",
     ] {
         let told = refusal(vec![challenge(file)], &imds).await;
-        assert!(told.contains("names no key of Azure Arc"), "{told}");
+        assert!(
+            told.contains("no Azure Arc key file in the challenge"),
+            "{told}"
+        );
     }
     let told = refusal(vec![challenge(ARC_KEY)], &imds).await;
     assert!(told.contains("group `himds`"), "{told}");

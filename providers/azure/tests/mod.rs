@@ -230,10 +230,7 @@ async fn interfaces_before_a_page_that_fails_are_true() {
         let tape = azure(takes).await;
         let answer = tape.resolve_in_time(&query("")).await.unwrap();
         assert_eq!(shown(&answer), ["10.0.0.1"]);
-        assert_eq!(
-            gaps(&answer),
-            [("the network interfaces that follow", kind)]
-        );
+        assert_eq!(gaps(&answer), [("the remaining network interfaces", kind)]);
         tape.finish();
     }
 }

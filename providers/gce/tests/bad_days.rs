@@ -54,7 +54,7 @@ async fn a_network_that_answers_for_every_name_is_no_metadata_server() {
     let error = tape.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
     assert!(
-        error.to_string().contains("not of a metadata server"),
+        error.to_string().contains("not from a metadata server"),
         "{error}"
     );
     assert_eq!(tape.asked().len(), 1);
@@ -66,7 +66,10 @@ async fn a_machine_without_a_service_account_has_no_credentials() {
     let tape = at_home(Tape::play([project(), absent.json("")]).await);
     let error = tape.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
-    assert!(error.to_string().contains("no service account"), "{error}");
+    assert!(
+        error.to_string().contains("no default service account"),
+        "{error}"
+    );
 }
 
 #[tokio::test]

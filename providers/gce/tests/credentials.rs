@@ -119,8 +119,8 @@ async fn a_refresh_token_that_ended_says_so_without_showing_it() {
 async fn a_credentials_file_that_cannot_be_used_says_why_and_shows_nothing_of_it() {
     let with = |from: &str, to: &str| KEY_FILE.replacen(from, to, 1);
     for (file, wanted) in [
-        (String::new(), "no JSON"),
-        ("{\"hush\"".to_owned(), "no JSON"),
+        (String::new(), "invalid JSON"),
+        ("{\"hush\"".to_owned(), "invalid JSON"),
         ("[\"hush\"]".to_owned(), "no `type`"),
         (
             "{\"type\":\"authorized_user\",\"client_id\":\"hush\"}".to_owned(),

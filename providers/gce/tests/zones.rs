@@ -103,7 +103,7 @@ async fn many_zones_or_no_right_to_list_them_take_one_call_and_tell_what_the_pat
         let query = format!("{QUERY} zone_pattern=asia-.*");
         let answer = tape.resolve(&query).await.unwrap();
         let told = answer.why_empty(&tape.notes).unwrap();
-        let why = "is in europe-west1-b, which `zone_pattern` leaves out (and 1 other)";
+        let why = "is in europe-west1-b, which does not match `zone_pattern` (and 1 other)";
         assert!(
             told.starts_with("3 found in project") && told.contains(why),
             "{told}"

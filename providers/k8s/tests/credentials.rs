@@ -368,7 +368,10 @@ async fn neither_home_nor_kubeconfig_is_needed_in_a_pod() {
     assert_eq!(asked.authorization.as_deref(), Some("Bearer t"));
     let error = recorder.ask("", &[], &account("t")).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
-    assert!(error.to_string().contains("this is no pod"), "{error}");
+    assert!(
+        error.to_string().contains("not running in a pod"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -379,7 +382,7 @@ async fn the_check_of_certificates_is_never_turned_off() {
     assert!(
         error
             .to_string()
-            .contains("name the server's CA by `ca_file`"),
+            .contains("set `ca_file` to the server's CA"),
         "{error}"
     );
     let asked = recorder
