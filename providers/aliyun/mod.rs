@@ -1,4 +1,4 @@
-//! Instances of Alibaba Cloud (ECS) with a tag.
+//! Alibaba Cloud ECS instances with a tag.
 //!
 //! ECS API 2014-05-26, `DescribeInstances`,
 //! <https://www.alibabacloud.com/help/en/ecs/developer-reference/api-ecs-2014-05-26-describeinstances>,
@@ -85,7 +85,8 @@ impl Provider for Aliyun {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    // The host contains the region, which may first have to be read from the machine's metadata.
+    // Start with a placeholder host. The real one contains the region, which may first have to be
+    // read from this machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
     let account = Account::find(&rest, Cloud::Alibaba).await?;
     let host = format!("https://ecs.{}.aliyuncs.com", account.region);

@@ -41,8 +41,8 @@ impl Signer for Acs3 {
             headers.insert(4, ("x-acs-security-token", token.reveal()));
         }
         let method = request.method.as_str();
-        let pass = authorization(&self.0, [method, request.url.path(), &query], &headers);
-        headers.push(("authorization", &pass));
+        let auth_header = authorization(&self.0, [method, request.url.path(), &query], &headers);
+        headers.push(("authorization", &auth_header));
         // Skip `host`, which the HTTP client sets.
         for (name, value) in headers.into_iter().skip(1) {
             if let Ok(value) = HeaderValue::from_str(value) {
@@ -117,9 +117,9 @@ mod tests {
             ("x-acs-signature-nonce", "3156853299f313e23d1673dc12e1703d"),
             ("x-acs-version", "2014-05-26"),
         ];
-        let pass = authorization(&pair, ["POST", "/", &query], &headers);
+        let auth_header = authorization(&pair, ["POST", "/", &query], &headers);
         let wanted = "06563a9e1b43f5dfe96b81484da74bceab24a1d853912eee15083a6f0f3283c0";
-        assert!(pass.ends_with(wanted), "{pass}");
+        assert!(auth_header.ends_with(wanted), "{auth_header}");
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! The regions and credentials of a lookup, and the role to assume.
+//! Determines the regions and credentials for a lookup, and assumes `role_arn` if it is set.
 //!
 //! If the query has no credentials, the SDK's credential chain finds them. With
 //! `Environment::Fixed`, only the given variables are used. Credentials are loaded before the first
-//! call, so that missing ones are reported as such and not as a failed call. If AWS rejects them
+//! call, so that missing credentials are not reported as a failed API call. If AWS rejects them
 //! during a lookup, they are reloaded once, because a role's credentials expire after hours.
 
 use aws_config::provider_config::ProviderConfig;
@@ -19,9 +19,9 @@ use super::settings::{Role, Settings};
 use super::transport::Transport;
 use super::{NAME, default_region, role};
 
-/// The timeout for the SDK's credential chain is the lookup's remaining time divided by this
-/// number. It is shorter because the metadata service may never respond.
-const SHARE: u32 = 3;
+/// The SDK's credential chain gets a third of the lookup's remaining time, because the metadata
+/// service may never respond.
+const TIMEOUT_DIVISOR: u32 = 3;
 
 /// Pins the AWS SDK's default behaviour to the version that this code was written for.
 fn behavior() -> BehaviorVersion {
@@ -36,7 +36,7 @@ pub(super) struct Account {
     pub(super) shared: SdkConfig,
     /// The regions to search; at least one.
     pub(super) regions: Vec<String>,
-    /// Where the region came from; `None` if it is in the query.
+    /// Where the default region was found, such as `AWS_REGION`; `None` if the query sets `region`.
     pub(super) origin: Option<&'static str>,
     role: Option<Role>,
     current: Mutex<Current>,
@@ -155,7 +155,7 @@ async fn with_timeout<T>(
     transport: &Transport,
     step: impl Future<Output = T>,
 ) -> Result<T, ResolveError> {
-    let outcome = timeout(transport.left() / SHARE, step).await;
+    let outcome = timeout(transport.left() / TIMEOUT_DIVISOR, step).await;
     outcome.map_err(|_elapsed| {
         ResolveError::new(Kind::Timeout, NAME, LOAD).with("hint", HOP_LIMIT_HINT)
     })

@@ -1,13 +1,13 @@
-//! HTTP for the SDK's credential chain: metadata services, containers and web identities.
+//! The HTTP client with which the AWS SDK's credential chain queries instance metadata, container
+//! endpoints and STS.
 //!
-//! Each request is sent once, within the time that the chain sets; the chain retries itself. Hosts
-//! on the machine's own link are reached without a proxy, because metadata services answer only the
-//! machine itself.
+//! Requests are not retried here, because the chain has its own retries and timeouts. Loopback and
+//! link-local hosts bypass the proxy, because a metadata service responds only to its own machine.
 //!
-//! The chain uses only `IMDSv2`, which needs a token. In a container on an instance, the response
-//! with the token is lost unless the hop limit is 2, and some simulations of the service have no
-//! tokens. As in go-discover, requests are then sent without a token (`IMDSv1`), if the instance
-//! allows that.
+//! The SDK supports only `IMDSv2`, which starts by requesting a session token. That can fail: the
+//! response does not reach a container unless the instance's hop limit is 2, and some emulators
+//! issue no tokens. Like go-discover, this client then falls back to requests without a token
+//! (`IMDSv1`), if the instance allows them.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,16 +27,16 @@ use crate::{HttpError, Reply, Request, ResolveError, options};
 
 use super::transport::{Signed, Transport, to_sdk};
 
-/// Maximum response size. A workload identity token has 2 KiB.
+/// Maximum response size. A workload identity token is about 2 KiB.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Request timeout if the SDK's credential chain sets none. A busy STS answers within two seconds.
-const TIME_DEFAULT: Duration = Duration::from_secs(5);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The path at which the instance's metadata service returns tokens.
 const TOKEN_PATH: &str = "/latest/api/token";
 
-/// The header with the token.
+/// The header that carries the `IMDSv2` session token.
 const TOKEN: &str = "x-aws-ec2-metadata-token";
 
 /// The header with the token's lifetime in seconds.
@@ -49,7 +49,7 @@ const NO_TOKEN: &str = "none";
 /// The environment variable that forbids metadata requests without a token (`IMDSv1`).
 const ONLY_WITH_TOKEN: &str = "AWS_EC2_METADATA_V1_DISABLED";
 
-/// Sends each request once.
+/// The HTTP client for the SDK's credential chain. It does not retry.
 #[derive(Debug, Clone)]
 pub(super) struct Chain {
     transport: Transport,
@@ -60,7 +60,7 @@ impl Chain {
     pub(super) const fn new(transport: Transport) -> Self {
         Self {
             transport,
-            time: TIME_DEFAULT,
+            time: DEFAULT_TIMEOUT,
         }
     }
 
@@ -127,13 +127,13 @@ fn internal(error: ResolveError) -> ConnectorError {
 
 /// Fakes a successful `IMDSv2` token response, so that the SDK carries on without a real token.
 fn no_token() -> Reply {
-    let life = (
+    let ttl = (
         HeaderName::from_static(TOKEN_TTL),
         HeaderValue::from_static("21600"),
     );
     Reply {
         status: 200,
-        headers: HeaderMap::from_iter([life]),
+        headers: HeaderMap::from_iter([ttl]),
         body: NO_TOKEN.as_bytes().to_vec(),
     }
 }
@@ -174,7 +174,7 @@ impl HttpClient for Chain {
         _components: &RuntimeComponents,
     ) -> SharedHttpConnector {
         let connect = settings.connect_timeout().unwrap_or_default();
-        let read = settings.read_timeout().unwrap_or(TIME_DEFAULT);
+        let read = settings.read_timeout().unwrap_or(DEFAULT_TIMEOUT);
         SharedHttpConnector::new(Self {
             time: connect + read,
             ..self.clone()

@@ -1,8 +1,8 @@
-//! The time for signatures: the machine's clock, corrected by Amazon's.
+//! Corrects clock skew when signing AWS requests.
 //!
-//! Amazon refuses requests whose signature time is off by more than some minutes, and machines
+//! Amazon refuses requests whose signature time is off by more than a few minutes, and machines
 //! often start before their clock is set. As in Amazon's own libraries, the `Date` header of the
-//! refusal corrects the time, and the request is signed again.
+//! error response is used to correct the time, and the request is signed again.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -15,7 +15,7 @@ use crate::{Io, Reply};
 /// libraries.
 const SKEW_MIN: Duration = Duration::from_mins(4);
 
-/// The difference between Amazon's clock and the machine's.
+/// How far AWS's clock is ahead of or behind the local clock. At least one field is zero.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Offset {
     ahead: Duration,

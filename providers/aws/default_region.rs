@@ -1,8 +1,8 @@
-//! The region to search if the query names none: that of the machine, as in go-discover.
+//! Finds the region to search if the query sets none. As in go-discover, it is the region that this
+//! machine runs in.
 //!
-//! A variable or a profile is used only if neither an ECS task nor an instance provides a region:
-//! many machines have another region in their environment, for the command line tools of their
-//! owner.
+//! ECS task and instance metadata take precedence over environment variables and profiles, which
+//! are often set to a different region for command-line tools.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// The environment variables from which AWS tools read the region, in order of precedence.
 const VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-/// EKS sets these variables in pods with a role, along with the region variables. The metadata
-/// service is not asked there, because many clusters block it.
+/// Variables that identify an EKS pod with an IAM role. EKS also sets the region variables in these
+/// pods. The metadata service is then skipped, because many clusters block it.
 const POD: [&str; 2] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
@@ -35,7 +35,7 @@ const POD: [&str; 2] = [
 /// A region's name, and where that name was found, for use in messages.
 pub(super) type Found = (String, &'static str);
 
-/// Finds the region.
+/// Tries the ECS task, the instance, the environment and the profile, in that order.
 pub(super) async fn find(
     transport: &Transport,
     config: &ProviderConfig,
@@ -50,9 +50,9 @@ pub(super) async fn find(
         (Err(error), None) => return Err(error),
         (Ok(None) | Err(_), _) => {}
     }
-    let is_open = matches!(environment, Environment::Process);
+    let is_real_environment = matches!(environment, Environment::Process);
     let is_pod = POD.iter().any(|name| environment.value(name).is_some());
-    if is_open && !(is_pod && named.is_some()) {
+    if is_real_environment && !(is_pod && named.is_some()) {
         let instance = ImdsRegionProvider::builder().configure(config).build();
         match timeout(TIMEOUT, instance.region()).await {
             Ok(Some(region)) => return Ok((region.as_ref().to_owned(), "the instance")),
@@ -63,7 +63,7 @@ pub(super) async fn find(
     if let Some(named) = named {
         return Ok(named);
     }
-    if is_open {
+    if is_real_environment {
         let profile = ProfileFileRegionProvider::builder().configure(config);
         if let Some(region) = profile.build().region().await {
             return Ok((region.as_ref().to_owned(), "the profile"));

@@ -14,8 +14,8 @@ use aws_sdk_ec2::{Client, config};
 
 use crate::{Environment, Kind, ResolveError, Seen};
 
-use super::guard::EndsWith;
-use super::regions::Part;
+use super::regions::RegionSearch;
+use super::truncation::EndsWith;
 use super::{failure, instances};
 
 pub(super) const OPERATION: &str = "DescribeInstances";
@@ -23,43 +23,43 @@ pub(super) const OPERATION: &str = "DescribeInstances";
 /// The highest `MaxResults` that the API accepts.
 const PAGE_SIZE: i32 = 1_000;
 
-/// Adds the instances of all pages.
-pub(super) async fn read(part: Part<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let pages_max = part.transport.lookup().limits.pages;
-    let mut credentials = part.account.credentials().await;
-    let mut client = client(&part, &credentials);
+/// Adds one region's instances to `seen`, reloading the credentials if AWS rejects them.
+pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let pages_max = search.transport.lookup().limits.pages;
+    let mut credentials = search.account.credentials().await;
+    let mut client = client(&search, &credentials);
     let mut tokens = HashSet::new();
     let mut token: Option<String> = None;
     for _page in 0..pages_max {
-        let page = match page(&client, &part, token.clone()).await {
+        let page = match page(&client, &search, token.clone()).await {
             Err(error) if error.kind() == Kind::Credentials => {
-                credentials = part.account.renewed(&credentials).await?.ok_or(error)?;
-                client = self::client(&part, &credentials);
-                page(&client, &part, token).await?
+                credentials = search.account.renewed(&credentials).await?.ok_or(error)?;
+                client = self::client(&search, &credentials);
+                page(&client, &search, token).await?
             }
             outcome => outcome?,
         };
         let next = page.next_token().unwrap_or_default().to_owned();
-        instances::add(page, part.settings, seen)?;
+        instances::add(page, search.settings, seen)?;
         if next.is_empty() {
             return Ok(());
         }
         if !tokens.insert(next.clone()) {
             let what = "the pagination loops back to an earlier page";
-            return Err(failure::shape(OPERATION, what));
+            return Err(failure::malformed(OPERATION, what));
         }
         token = Some(next);
     }
-    let error = failure::shape(OPERATION, "more pages than the limit");
+    let error = failure::malformed(OPERATION, "more pages than the limit");
     Err(error.with("limit", &pages_max.to_string()))
 }
 
 async fn page(
     client: &Client,
-    part: &Part<'_>,
+    search: &RegionSearch<'_>,
     token: Option<String>,
 ) -> Result<DescribeInstancesOutput, ResolveError> {
-    let settings = part.settings;
+    let settings = search.settings;
     let filter = |name: String, value: &str| Filter::builder().name(name).values(value).build();
     let tag = filter(format!("tag:{}", settings.tag_key), &settings.tag_value);
     let call = client
@@ -68,27 +68,27 @@ async fn page(
         .filters(filter("instance-state-name".to_owned(), "running"))
         .max_results(PAGE_SIZE)
         .set_next_token(token);
-    let ask = || {
+    let request = || {
         let sent = Box::pin(call.clone().send());
         async { sent.await.map_err(|error| failure::call(OPERATION, &error)) }
     };
-    part.transport.retry_on_skew(ask).await
+    search.transport.retry_on_skew(request).await
 }
 
 /// The SDK's client. It does not retry, because [`super::transport`] does.
-fn client(part: &Part<'_>, credentials: &Credentials) -> Client {
-    let shared = &part.account.shared;
+fn client(search: &RegionSearch<'_>, credentials: &Credentials) -> Client {
+    let shared = &search.account.shared;
     let mut builder = config::Builder::from(shared)
-        .region(Region::new(part.region.to_owned()))
+        .region(Region::new(search.region.to_owned()))
         .credentials_provider(credentials.clone())
-        .http_client(part.transport.calls(OPERATION))
-        .time_source(part.transport.clock().clone())
+        .http_client(search.transport.calls(OPERATION))
+        .time_source(search.transport.clock().clone())
         .retry_config(RetryConfig::disabled())
         .timeout_config(TimeoutConfig::disabled())
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
         .interceptor(EndsWith("</DescribeInstancesResponse>"));
-    let environment = part.transport.lookup().io.environment();
-    if let Some(endpoint) = &part.settings.endpoint {
+    let environment = search.transport.lookup().io.environment();
+    if let Some(endpoint) = &search.settings.endpoint {
         builder = builder.endpoint_url(endpoint);
     } else if let Environment::Fixed(_) = environment {
         let own = environment.value("AWS_ENDPOINT_URL_EC2");

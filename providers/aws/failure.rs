@@ -22,7 +22,7 @@ pub(super) const REQUEST_ID_HEADER: &str = "x-amzn-requestid";
 pub(super) const LOAD: &str = "load credentials";
 
 /// The error for a response that parses but does not have the structure that the API documents.
-pub(super) fn shape(operation: &'static str, what: &str) -> ResolveError {
+pub(super) fn malformed(operation: &'static str, what: &str) -> ResolveError {
     ResolveError::new(Kind::Answer, NAME, operation).with("reply", what)
 }
 
@@ -43,8 +43,8 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
     ResolveError::new(kind, NAME, operation).with("cause", &causes(error))
 }
 
-/// The error for a credential chain that found nothing: either no source has credentials, or a
-/// source did not answer.
+/// Converts a failure of the SDK's credential chain, distinguishing missing credentials from a
+/// timeout or an outage.
 pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) -> ResolveError {
     let failed = |kind| ResolveError::new(kind, NAME, LOAD).with("cause", &causes(error));
     if has_timed_out {
@@ -62,15 +62,15 @@ pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) ->
 pub(super) const HOP_LIMIT_HINT: &str = "in a container the instance's metadata needs a hop limit of 2: \
      aws ec2 modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2";
 
-/// The kind of error in a response. Amazon's code takes precedence over the status.
+/// Classifies a response. The AWS error code takes precedence over the status.
 pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
-    let by_code = code(&reply.body).and_then(|code| of_code(&code));
+    let by_code = code(&reply.body).and_then(|code| classify_code(&code));
     Some(by_code.unwrap_or(by_status))
 }
 
 /// Classifies an EC2, ECS, STS or signature error code by what the operator has to do about it.
-fn of_code(code: &str) -> Option<Kind> {
+fn classify_code(code: &str) -> Option<Kind> {
     match code {
         "UnauthorizedOperation"
         | "AccessDenied"

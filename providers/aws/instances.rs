@@ -1,6 +1,7 @@
-//! Converts a page of the response to instances.
+//! Converts a page of `DescribeInstances` to instances.
 //!
-//! The state is checked again, because other implementations of the EC2 API may ignore the filter.
+//! The request filters for running instances, but other implementations of the EC2 API may ignore
+//! filters. The state is therefore checked here too.
 
 use std::net::IpAddr;
 
@@ -13,8 +14,8 @@ use super::ec2::OPERATION;
 use super::failure;
 use super::settings::Settings;
 
-fn shape(what: &str) -> ResolveError {
-    failure::shape(OPERATION, what)
+fn malformed(what: &str) -> ResolveError {
+    failure::malformed(OPERATION, what)
 }
 
 /// The tag that Amazon's console shows as the name.
@@ -28,11 +29,11 @@ pub(super) fn add(
 ) -> Result<(), ResolveError> {
     let reservations = page
         .reservations
-        .ok_or_else(|| shape("without `reservationSet`"))?;
+        .ok_or_else(|| malformed("without `reservationSet`"))?;
     for reservation in reservations {
         let machines = reservation
             .instances
-            .ok_or_else(|| shape("a reservation without `instancesSet`"))?;
+            .ok_or_else(|| malformed("a reservation without `instancesSet`"))?;
         for machine in &machines {
             seen.add(instance(machine, settings)?);
         }
@@ -44,11 +45,11 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
     let id = machine
         .instance_id()
         .filter(|id| !id.is_empty())
-        .ok_or_else(|| shape("an instance without `instanceId`"))?;
+        .ok_or_else(|| malformed("an instance without `instanceId`"))?;
     let state = machine
         .state()
         .and_then(|state| state.name())
-        .ok_or_else(|| shape("an instance without `instanceState`").with("instance", id))?;
+        .ok_or_else(|| malformed("an instance without `instanceState`").with("instance", id))?;
     let pair = |tag: &Tag| {
         let value = tag.value().unwrap_or_default().to_owned();
         Some((tag.key()?.to_owned(), value))
@@ -79,7 +80,7 @@ fn addresses(
 ) -> Result<Vec<Address>, ResolveError> {
     let parse = |text: &str| {
         text.parse::<IpAddr>().map_err(|_not_an_address| {
-            shape("an invalid IP address")
+            malformed("an invalid IP address")
                 .with("instance", id)
                 .with("address", text)
         })

@@ -75,9 +75,10 @@ pub(super) const KEYS: &[Key] = &[
     ),
 ];
 
-/// Whether a string has at most `most` characters, which are letters, digits or in `others`.
-fn is_of(text: &str, most: usize, others: &str) -> bool {
-    text.len() <= most
+/// Whether `text` is at most `max_len` long and has only letters, digits and characters in
+/// `others`.
+fn is_valid_name(text: &str, max_len: usize, others: &str) -> bool {
+    text.len() <= max_len
         && text
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || others.contains(c))
@@ -87,14 +88,18 @@ fn is_of(text: &str, most: usize, others: &str) -> bool {
 fn check_cluster(text: &str) -> Result<(), String> {
     let name = text.rsplit('/').next().unwrap_or_default();
     let is_arn = text == name || (text.starts_with("arn:") && text.contains(":cluster/"));
-    if is_arn && !name.is_empty() && is_of(name, 255, "-_") && is_of(text, 512, ":/-_") {
+    if is_arn
+        && !name.is_empty()
+        && is_valid_name(name, 255, "-_")
+        && is_valid_name(text, 512, ":/-_")
+    {
         return Ok(());
     }
     Err("must be a cluster name or ARN".to_owned())
 }
 
 fn check_family(text: &str) -> Result<(), String> {
-    if is_of(text, 255, "-_") {
+    if is_valid_name(text, 255, "-_") {
         return Ok(());
     }
     Err("must contain only letters, digits, hyphens and underscores".to_owned())
@@ -102,21 +107,21 @@ fn check_family(text: &str) -> Result<(), String> {
 
 fn check_role(text: &str) -> Result<(), String> {
     let is_role = text.starts_with("arn:") && text.contains(":role/");
-    if is_role && !text.ends_with('/') && is_of(text, 2_048, ":/+=,.@_-") {
+    if is_role && !text.ends_with('/') && is_valid_name(text, 2_048, ":/+=,.@_-") {
         return Ok(());
     }
     Err("must be an ARN such as `arn:aws:iam::123456789012:role/discover`".to_owned())
 }
 
 fn check_external_id(text: &str) -> Result<(), String> {
-    if text.len() >= 2 && is_of(text, 1_224, "+=,.@:/_-") {
+    if text.len() >= 2 && is_valid_name(text, 1_224, "+=,.@:/_-") {
         return Ok(());
     }
     Err("must have 2 to 1,224 characters: letters, digits and `+=,.@:/_-`".to_owned())
 }
 
 fn check_session(text: &str) -> Result<(), String> {
-    if text.len() >= 2 && is_of(text, 64, "+=,.@_-") {
+    if text.len() >= 2 && is_valid_name(text, 64, "+=,.@_-") {
         return Ok(());
     }
     Err("must have 2 to 64 characters: letters, digits and `+=,.@_-`".to_owned())

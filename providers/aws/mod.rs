@@ -26,7 +26,6 @@ mod default_region;
 mod ec2;
 mod ecs;
 mod failure;
-mod guard;
 mod instances;
 mod keys;
 mod regions;
@@ -36,6 +35,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod truncation;
 
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Provider, Query, QueryError,

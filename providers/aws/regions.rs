@@ -1,8 +1,7 @@
 //! Searches all regions at the same time.
 //!
-//! A region that cannot be read is reported by name as a [`crate::Gap`], and what was read of it
-//! before the error is kept. If a response does not have the form of the API, nothing from that
-//! region is used.
+//! If a region fails, the result is marked as incomplete with a [`crate::Gap`]. The pages read
+//! before the failure are kept, except after a malformed response, which discards the whole region.
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -16,11 +15,11 @@ use super::{ec2, ecs};
 
 /// The timeout for each region of a multi-region lookup, in tenths of the remaining time. A region
 /// must time out before the whole lookup does, or its more specific error would be lost.
-const TENTHS: u32 = 9;
+const TIMEOUT_TENTHS: u32 = 9;
 
-/// One region of a lookup.
+/// Everything needed to search one region.
 #[derive(Debug, Clone)]
-pub(super) struct Part<'a> {
+pub(super) struct RegionSearch<'a> {
     pub(super) account: &'a Account,
     pub(super) settings: &'a Settings,
     pub(super) region: &'a str,
@@ -34,27 +33,27 @@ pub(super) async fn read(
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
     let transport = &account.transport;
-    let part = |region, transport| Part {
+    let search = |region, transport| RegionSearch {
         account,
         settings,
         region,
         transport,
     };
     if let [only] = account.regions.as_slice() {
-        return one(part(only, transport.clone()), seen).await;
+        return one(search(only, transport.clone()), seen).await;
     }
-    let time = transport.left() / 10 * TENTHS;
+    let time = transport.left() / 10 * TIMEOUT_TENTHS;
     let of = |region| {
-        let part = part(region, transport.within(time));
+        let search = search(region, transport.within(time));
         async move {
             let mut found = Seen::default();
-            let outcome = one(part, &mut found).await;
+            let outcome = one(search, &mut found).await;
             (region, found, outcome)
         }
     };
     let mut all: FuturesUnordered<_> = account.regions.iter().map(|name| of(name)).collect();
     let mut absent = None;
-    let mut is_there = false;
+    let mut may_exist = false;
     while let Some((region, found, outcome)) = all.next().await {
         let error = outcome.err();
         let is_absent = error.as_ref().is_some_and(ecs::is_absent);
@@ -65,22 +64,22 @@ pub(super) async fn read(
         match error {
             Some(error) if is_absent => absent = Some(error),
             Some(error) => {
-                is_there = true;
+                may_exist = true;
                 seen.gap(format!("region {region}"), error);
             }
-            None => is_there = true,
+            None => may_exist = true,
         }
     }
     match absent {
         // A missing ECS cluster is an error only if it is missing from every region.
-        Some(error) if !is_there => Err(error),
+        Some(error) if !may_exist => Err(error),
         _ => Ok(()),
     }
 }
 
-async fn one(part: Part<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    match part.settings.service {
-        Service::Ec2 => ec2::read(part, seen).await,
-        Service::Ecs => ecs::read(part, seen).await,
+async fn one(search: RegionSearch<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    match search.settings.service {
+        Service::Ec2 => ec2::read(search, seen).await,
+        Service::Ecs => ecs::read(search, seen).await,
     }
 }

@@ -13,9 +13,9 @@ use aws_sdk_sts::{Client, config};
 use crate::{Environment, ResolveError};
 
 use super::failure;
-use super::guard::EndsWith;
 use super::settings::Role;
 use super::transport::Transport;
+use super::truncation::EndsWith;
 
 const OPERATION: &str = "AssumeRole";
 
@@ -50,16 +50,16 @@ pub(super) async fn assume(
         .role_arn(&role.arn)
         .role_session_name(&role.session)
         .set_external_id(role.external_id.clone());
-    let ask = || {
+    let request = || {
         let sent = Box::pin(call.clone().send());
         async { sent.await.map_err(|error| failure::call(OPERATION, &error)) }
     };
-    let reply = transport.retry_on_skew(ask).await;
+    let reply = transport.retry_on_skew(request).await;
     let reply = reply.map_err(|error| error.with("role", &role.arn))?;
     let found = reply
         .credentials()
         .filter(|found| !found.access_key_id().is_empty() && !found.secret_access_key().is_empty())
-        .ok_or_else(|| failure::shape(OPERATION, "without credentials"))?;
+        .ok_or_else(|| failure::malformed(OPERATION, "without credentials"))?;
     let token = Some(found.session_token().to_owned());
     let (id, secret) = (found.access_key_id(), found.secret_access_key());
     Ok(Credentials::new(id, secret, token, None, "role"))

@@ -1,4 +1,4 @@
-//! The checked settings of a query.
+//! Parses and validates the settings of a `provider=aws` query.
 //!
 //! This module does no I/O. go-discover silently uses defaults for an unknown `addr_type` or
 //! `service` and for an incomplete access key. Here they are errors, because the answer would not
@@ -19,7 +19,7 @@ const REGIONS_MAX: usize = 64;
 /// The default name of a role's session.
 const SESSION_DEFAULT: &str = "quorate";
 
-/// What to search.
+/// The AWS service to search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Service {
     Ec2,
@@ -48,14 +48,14 @@ pub(super) struct Settings {
     pub(super) family: Option<String>,
     pub(super) role: Option<Role>,
     /// Whether all IPv6 addresses count as public. Set by `addr_type=public_v6`, as in go-discover.
-    takes_every_v6: bool,
+    is_every_v6_public: bool,
 }
 
 impl Settings {
     /// Classifies an IPv6 address as private or public by its range. With `addr_type=public_v6`, it
     /// is always public.
     pub(super) const fn v6(&self, ip: IpAddr) -> Address {
-        if self.takes_every_v6 {
+        if self.is_every_v6_public {
             Address::public(ip)
         } else {
             Address::of(ip)
@@ -80,7 +80,7 @@ impl Settings {
             cluster: text("ecs_cluster"),
             family: text("ecs_family"),
             role: role(query)?,
-            takes_every_v6: query.value("addr").is_none()
+            is_every_v6_public: query.value("addr").is_none()
                 && query.value("addr_type") == Some("public_v6"),
         })
     }
@@ -109,7 +109,7 @@ fn service(query: &Query) -> Result<Service, QueryError> {
     Ok(if is_ecs { Service::Ecs } else { Service::Ec2 })
 }
 
-/// Checks that an access key is complete.
+/// Checks that the access key id and its secret are set together. A session token requires both.
 fn check_pair(query: &Query) -> Result<(), QueryError> {
     let has = |key| query.value(key).is_some();
     let has_secret = has("secret_access_key") || has("secret_access_key_file");
@@ -164,9 +164,9 @@ fn regions(list: Option<&str>, is_amazon: bool) -> Result<Vec<String>, QueryErro
     Ok(regions)
 }
 
-/// Checks a region's name, which becomes part of a host name. Amazon's regions end with their first
-/// number, and what follows it is a zone, as in `eu-west-1a` or `us-west-2-lax-1a`. Other clouds
-/// name their regions freely.
+/// Checks a region's name, which becomes part of a host name. AWS region names end at their first
+/// number, so `eu-west-1a` and `us-west-2-lax-1a` are rejected as zones. That rule is skipped for a
+/// custom endpoint, because EC2-compatible clouds name their regions freely.
 fn check_region(region: &str, is_amazon: bool) -> Result<String, QueryError> {
     let is_label = region.len() <= REGION_CHARS_MAX
         && region.starts_with(|c: char| c.is_ascii_alphabetic())
@@ -203,9 +203,8 @@ mod tests {
     use super::super::keys::KEYS;
     use super::*;
 
-    /// The error of the parser for a query for a tag with these additional keys; `None` if there is
-    /// no error.
-    fn complaint(more: &str) -> Option<String> {
+    /// Parses a tag query with the keys in `more` appended, and returns the error message, if any.
+    fn parse_error(more: &str) -> Option<String> {
         let text = format!("provider=aws tag_key=role tag_value=server {more}");
         Query::parse(&text).err().map(|error| error.to_string())
     }
@@ -236,7 +235,7 @@ mod tests {
             "endpoint=http://[::1]:4566",
             "endpoint=http://h region=RegionOne",
         ] {
-            assert_eq!(complaint(more), None, "{more}");
+            assert_eq!(parse_error(more), None, "{more}");
         }
     }
 
@@ -285,7 +284,7 @@ mod tests {
             ("tag_nmae=a", "tag_nmae"),
         ];
         for (more, key) in rows {
-            let found = complaint(more).unwrap_or_default();
+            let found = parse_error(more).unwrap_or_default();
             assert!(found.contains(&format!("`{key}`")), "{more}: {found}");
             assert!(!found.contains("hush"), "{found}");
         }
@@ -319,7 +318,7 @@ mod tests {
             ("us-west-2-lax-1", "us-west-2"),
             ("us-east-1-wl1-bos-wlz-1", "us-east-1"),
         ] {
-            let found = complaint(&format!("region={zone}")).unwrap_or_default();
+            let found = parse_error(&format!("region={zone}")).unwrap_or_default();
             let wanted = format!("its region is `{region}`");
             assert!(found.contains(&wanted), "{found}");
         }

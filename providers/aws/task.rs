@@ -2,7 +2,7 @@
 //!
 //! API:
 //! <https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4.html>,
-//! read 2026: the variable has a base URL, and `/task` below it returns the task's ARN.
+//! read 2026: `GET $ECS_CONTAINER_METADATA_URI_V4/task` returns the task's ARN.
 
 use serde::Deserialize;
 
@@ -16,7 +16,7 @@ const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
 const OPERATION: &str = "get the ECS task's region";
 
 /// The timeout for the task metadata request is the lookup's remaining time divided by this number.
-const SHARE: u32 = 3;
+const TIMEOUT_DIVISOR: u32 = 3;
 
 #[derive(Debug, Deserialize)]
 struct Task {
@@ -30,7 +30,7 @@ pub(super) async fn region(transport: &Transport) -> Result<Option<String>, Reso
         return Ok(None);
     };
     let rest = transport.rest(&base).await?.direct();
-    let rest = rest.within(transport.left() / SHARE);
+    let rest = rest.within(transport.left() / TIMEOUT_DIVISOR);
     let task: Task = rest.get(OPERATION, "task").json().await?;
     let region = task.arn.split(':').nth(3).unwrap_or_default();
     let is_region = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';

@@ -1,9 +1,9 @@
-//! Sends all requests of a lookup, those of Amazon's SDK and those of this crate.
+//! Sends every AWS request of a lookup, whether the SDK or this crate built it.
 //!
-//! It holds clones of the lookup's [`Io`], because the SDK keeps its HTTP client as long as it
-//! likes. Calls of the API ([`Transport::calls`]) get this crate's usual retries and limits, so the
-//! SDK's retries are disabled. Requests of the SDK's credential chain ([`Transport::chain`]) are
-//! sent once, because the chain has its own delays and limits.
+//! The transport owns a clone of the lookup's [`Io`], because the SDK requires a `'static` HTTP
+//! client. API calls ([`Transport::calls`]) get this crate's usual retries and limits, so the SDK's
+//! retries are disabled. Requests of the SDK's credential chain ([`Transport::chain`]) are sent
+//! once, because the chain has its own delays and limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,9 +36,9 @@ pub(super) struct Transport {
     until: Duration,
     /// Whether a request of the credential chain timed out.
     has_timed_out: Arc<AtomicBool>,
-    /// Whether the instance's metadata service returned no token.
+    /// Whether the instance's metadata service failed to issue an `IMDSv2` token.
     lacks_token: Arc<AtomicBool>,
-    /// The clock for signatures.
+    /// The skew-corrected clock used to sign requests.
     clock: Clock,
 }
 
@@ -74,22 +74,22 @@ impl Transport {
     }
 
     /// Whether a request of the credential chain timed out. The chain itself does not report this:
-    /// it treats the machine as one without credentials.
+    /// it only reports that it found no credentials.
     pub(super) fn has_timed_out(&self) -> bool {
         self.has_timed_out.load(Ordering::Relaxed)
     }
 
-    /// Records that the instance's metadata service gave no token.
+    /// Records that the instance's metadata service failed to issue an `IMDSv2` token.
     pub(super) fn note_lack_of_token(&self) {
         self.lacks_token.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the instance's metadata service returned no token.
+    /// Whether the instance's metadata service failed to issue an `IMDSv2` token.
     pub(super) fn lacks_token(&self) -> bool {
         self.lacks_token.load(Ordering::Relaxed)
     }
 
-    /// The clock for signatures.
+    /// The skew-corrected clock used to sign requests.
     pub(super) const fn clock(&self) -> &Clock {
         &self.clock
     }
@@ -97,12 +97,12 @@ impl Transport {
     /// Sends a signed request, and retries once if the rejection revealed clock skew.
     pub(super) async fn retry_on_skew<T, F: Future<Output = Result<T, ResolveError>>>(
         &self,
-        ask: impl Fn() -> F,
+        request: impl Fn() -> F,
     ) -> Result<T, ResolveError> {
         let before = self.clock.offset();
-        match ask().await {
+        match request().await {
             Err(error) if error.kind() == Kind::Credentials && self.clock.offset() != before => {
-                ask().await
+                request().await
             }
             outcome => outcome,
         }

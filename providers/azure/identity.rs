@@ -16,7 +16,7 @@ use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_stat
 use super::keys::Cloud;
 use super::login;
 
-const ASK: &str = "get a managed identity token";
+const GET_TOKEN: &str = "get a managed identity token";
 
 /// The address of a machine's metadata service.
 pub(super) const METADATA: &str = "http://169.254.169.254";
@@ -24,8 +24,7 @@ pub(super) const METADATA: &str = "http://169.254.169.254";
 /// Environment variable that overrides the metadata address, as in Microsoft's libraries.
 pub(super) const METADATA_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
-/// The metadata timeout is the lookup timeout divided by this number. It is shorter because the
-/// service never responds outside Azure.
+/// Metadata requests get a third of the lookup timeout, because they hang outside Azure.
 pub(super) const TIMEOUT_DIVISOR: u32 = 3;
 
 /// Path of the Azure Arc agent. If the file exists, Arc manages this server.
@@ -41,7 +40,7 @@ const ARC_KEYS: &str = "/var/opt/azcmagent/tokens";
 /// Maximum size of an Azure Arc key file, as in Microsoft's libraries.
 const ARC_KEY_BYTES_MAX: usize = 4 << 10;
 
-/// The source of tokens.
+/// The local service that issues managed identity tokens.
 #[derive(Debug)]
 enum Service {
     /// The metadata service of a machine in Azure.
@@ -61,11 +60,11 @@ pub(super) async fn token(
 ) -> Result<Secret, ResolveError> {
     let service = service(rest).await?;
     let resource = format!("{}/", cloud.manager);
-    let token = match ask(rest, &service, &resource, client).await {
+    let token = match request(rest, &service, &resource, client).await {
         // Retry without the client id, which may belong to an application whose secret is missing
         // and not to a managed identity. go-discover ignores the id in that case.
         Err(error) if error.kind() == Kind::Credentials && client.is_some() => {
-            ask(rest, &service, &resource, None).await
+            request(rest, &service, &resource, None).await
         }
         outcome => outcome,
     };
@@ -80,12 +79,14 @@ async fn service(rest: &Rest<'_>) -> Result<Service, ResolveError> {
     let url = |name: &str, text: &str| {
         Url::parse(text).map_err(|_no_url| {
             let cause = format!("{name} is not a URL");
-            rest.error(Kind::Credentials, ASK).with("cause", &cause)
+            rest.error(Kind::Credentials, GET_TOKEN)
+                .with("cause", &cause)
         })
     };
     let unsupported = |what: &str| {
         let cause = format!("managed identities of {what} are not supported");
-        rest.error(Kind::Credentials, ASK).with("cause", &cause)
+        rest.error(Kind::Credentials, GET_TOKEN)
+            .with("cause", &cause)
     };
     let endpoint = variable("IDENTITY_ENDPOINT");
     if let Some((text, proof)) = endpoint.clone().zip(variable("IDENTITY_HEADER")) {
@@ -119,7 +120,7 @@ async fn has_arc(rest: &Rest<'_>) -> bool {
     matches!(found, Ok(_) | Err(FileError::TooLarge { .. }))
 }
 
-async fn ask(
+async fn request(
     rest: &Rest<'_>,
     service: &Service,
     resource: &str,
@@ -131,7 +132,7 @@ async fn ask(
         Service::Arc(url) => (url, "2020-06-01"),
     };
     let mut query = vec![("api-version", version), ("resource", resource)];
-    // Arc has only the system-assigned identity.
+    // Omit the client id for Arc, which has only the system-assigned identity.
     let client = client.filter(|_| !matches!(service, Service::Arc(_)));
     query.extend(client.map(|client| ("client_id", client)));
     let server = rest.at(&url.origin().ascii_serialization())?.direct();
@@ -147,11 +148,11 @@ async fn ask(
             server.with_header("authorization", &key)
         }
     };
-    login::read(ASK, &call(&server, url, &query)).await
+    login::read(GET_TOKEN, &call(&server, url, &query)).await
 }
 
 fn call<'r>(server: &'r Rest<'_>, url: &Url, query: &[(&str, &str)]) -> Call<'r> {
-    let call = server.get(ASK, url.path()).header("metadata", "true");
+    let call = server.get(GET_TOKEN, url.path()).header("metadata", "true");
     let add = |call: Call<'r>, (name, value): &(&str, &str)| call.query(name, value);
     query.iter().fold(call, add)
 }
@@ -167,14 +168,14 @@ async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveErro
         path.parent() == Some(Path::new(ARC_KEYS)) && path.extension() == Some("key".as_ref())
     };
     let Some(path) = path.filter(is_key) else {
-        let error = rest.error(Kind::Answer, ASK);
+        let error = rest.error(Kind::Answer, GET_TOKEN);
         return Err(error
             .with("status", &refusal.status.to_string())
             .with("reply", "no Azure Arc key file in the challenge"));
     };
     let file = rest.lookup().io.files().read(path, ARC_KEY_BYTES_MAX).await;
     let file = file.map_err(|failed| {
-        let error = rest.error(Kind::Credentials, ASK);
+        let error = rest.error(Kind::Credentials, GET_TOKEN);
         let cause = "only members of the group `himds` can read Azure Arc keys";
         error.with("cause", cause).with_source(failed)
     })?;

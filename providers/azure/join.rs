@@ -1,7 +1,8 @@
 //! Joins network interfaces with their machines to produce instances with addresses.
 //!
-//! This module does no I/O. Interfaces have the addresses, and machines run the agents. A tag
-//! matches if it is on either of them. Tag names are case-insensitive, as in Azure.
+//! This module does no I/O. Azure lists addresses on network interfaces, not on machines. A tag
+//! matches if it is on either the machine or its interface. Tag names are case-insensitive, as in
+//! Azure.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -35,7 +36,7 @@ pub(super) struct Found {
     pub(super) public_path: String,
     /// Whether to ignore interfaces that belong to none of `machines`. Set when `nics` also
     /// contains the interfaces of unrelated machines.
-    pub(super) is_of_machines: bool,
+    pub(super) only_known_machines: bool,
 }
 
 impl Found {
@@ -45,7 +46,7 @@ impl Found {
             machines: Machines::new(),
             public: PublicAddresses::new(),
             public_path,
-            is_of_machines: false,
+            only_known_machines: false,
         }
     }
 
@@ -72,8 +73,8 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<(), ResolveError> {
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
-    // List machines even if none of their interfaces was found, except in a tag search within a
-    // resource group: there the machine list still covers the whole subscription.
+    // Include machines for which no interface was found. Skip this when searching a resource group
+    // by tag, because `machines` then also contains the machines of other groups.
     if is_of_set || settings.group.is_none() {
         let ids = found.machines.keys().cloned();
         groups.extend(ids.map(|id| (id, Vec::new())));
@@ -82,7 +83,7 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
         let of = nic.properties.virtual_machine.as_ref();
         let id = of.map_or(&nic.id, |machine| &machine.id);
         let id = id.to_ascii_lowercase();
-        if !found.is_of_machines || found.machines.contains_key(&id) {
+        if !found.only_known_machines || found.machines.contains_key(&id) {
             groups.entry(id).or_default().push(nic);
         }
     }
@@ -95,7 +96,7 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
         instance.dropped = match &instance.state {
             _ if !is_tagged => Some("lacks the tag".to_owned()),
             _ if !has_machine => Some("is an interface without a machine".to_owned()),
-            Some(state) if !settings.takes_state(state) => Some(format!("is {state}")),
+            Some(state) if !settings.includes_state(state) => Some(format!("is {state}")),
             _ => None,
         };
         seen.add(instance);
@@ -103,8 +104,8 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
     Ok(())
 }
 
-/// An instance without addresses, described by its machine, or by an interface if the machine is
-/// unknown.
+/// Builds an instance, still without addresses. If the machine could not be read, its id, name and
+/// state are inferred from its interfaces.
 fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
     let machine = machine.cloned().unwrap_or_default();
     let of = |nic: &Nic| {

@@ -13,7 +13,7 @@ pub(super) const KEYS: &[Key] = &[
         "client id of the application or, if no secret is set, of a user-assigned managed identity",
     )
     .variable("ARM_CLIENT_ID")
-    .checked(check_word),
+    .checked(check_name),
     Key::optional(
         "environment",
         "cloud: `AzurePublicCloud` (default), `AzureUSGovernment` or `AzureChina`",
@@ -34,7 +34,7 @@ pub(super) const KEYS: &[Key] = &[
         "resource_group",
         "resource group; required with `vm_scale_set`; with tags, limits the search to this group",
     )
-    .checked(check_word),
+    .checked(check_name),
     Key::secret("secret_access_key", "secret of the application").variable("ARM_CLIENT_SECRET"),
     Key::optional("secret_access_key_file", "file with the secret"),
     Key::optional(
@@ -55,8 +55,8 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("tag_value", "value of the tag to match; with `tag_name`"),
     Key::optional("tenant_id", "the application's tenant (directory) id")
         .variable("ARM_TENANT_ID")
-        .checked(check_word),
-    Key::optional("vm_scale_set", "name of a scale set; with `resource_group`").checked(check_word),
+        .checked(check_name),
+    Key::optional("vm_scale_set", "name of a scale set; with `resource_group`").checked(check_name),
 ];
 
 /// The power states
@@ -83,7 +83,7 @@ pub(super) struct Cloud {
     pub(super) login: &'static str,
 }
 
-/// What to search for.
+/// How the query selects machines: by tag or by scale set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Wanted {
     Tag { name: String, value: String },
@@ -119,13 +119,13 @@ impl Settings {
         })
     }
 
-    /// Whether power states are needed.
+    /// Whether the query filters by power state, which can cost an extra API call.
     pub(super) const fn wants_power(&self) -> bool {
         !self.states.is_empty()
     }
 
     /// Whether the query accepts machines in this power state.
-    pub(super) fn takes_state(&self, state: &str) -> bool {
+    pub(super) fn includes_state(&self, state: &str) -> bool {
         self.states.is_empty() || self.states.iter().any(|known| known == state)
     }
 }
@@ -175,7 +175,7 @@ pub(super) fn words(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim)
 }
 
-fn check_word(text: &str) -> Result<(), String> {
+fn check_name(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_alphanumeric() || "-_.()".contains(c);
     let is_name = text.chars().count() <= NAME_CHARS_MAX && !text.ends_with('.');
     if is_name && text.chars().all(is_letter) {

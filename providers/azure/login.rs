@@ -25,7 +25,7 @@ struct Token {
     access_token: String,
 }
 
-/// A new token for the API of a cloud.
+/// Fetches a new access token for the Resource Manager API of `cloud`.
 pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, ResolveError> {
     let lookup = rest.lookup();
     let variable = |name: &str| lookup.io.environment().value(name);
@@ -95,7 +95,7 @@ async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> 
     Ok(Secret::new(text.trim()))
 }
 
-/// Sends the request for a token.
+/// Sends a token request, and extracts the access token from the response.
 pub(super) async fn read(operation: &'static str, call: &Call<'_>) -> Result<Secret, ResolveError> {
     let reply = call.send().await?;
     let error = call.rest().error(Kind::Answer, operation);

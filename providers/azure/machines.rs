@@ -83,20 +83,25 @@ pub(super) async fn add_power(
     let list = client.virtual_machines_client().list_all(subscription);
     let list = list.status_only("true").into_stream();
     transport::pages(session, ALL, list, |page| {
-        for (id, told) in page.value.into_iter().filter_map(machine) {
+        for (id, reported) in page.value.into_iter().filter_map(machine) {
             if let Some(known) = machines.get_mut(&id) {
-                known.state = told.state;
+                known.state = reported.state;
             }
         }
     })
     .await
 }
 
-/// Records a compute API error, which marks the result as incomplete. A permission error is ignored
-/// if the interfaces alone gave a match (`is_enough`), because credentials set up for go-discover
-/// may only be able to read interfaces.
-pub(super) fn record_error(part: String, error: ResolveError, is_enough: bool, seen: &mut Seen) {
-    if !is_enough || error.kind() != Kind::Denied {
+/// Records a compute API error, which marks the result as incomplete. Credentials set up for
+/// go-discover may only be able to read network interfaces. A permission error is therefore ignored
+/// if the interfaces alone gave a match (`has_nic_match`).
+pub(super) fn record_error(
+    part: String,
+    error: ResolveError,
+    has_nic_match: bool,
+    seen: &mut Seen,
+) {
+    if !has_nic_match || error.kind() != Kind::Denied {
         seen.gap(part, error);
     }
 }
@@ -122,8 +127,8 @@ pub(super) async fn of_set(
     set: &str,
     seen: &mut Seen,
 ) -> Result<Found, ResolveError> {
-    let below = format!("subscriptions/{subscription}/resourceGroups/{group}/providers");
-    let path = format!("{below}/Microsoft.Compute/virtualMachineScaleSets/{set}");
+    let prefix = format!("subscriptions/{subscription}/resourceGroups/{group}/providers");
+    let path = format!("{prefix}/Microsoft.Compute/virtualMachineScaleSets/{set}");
     let url = session.url(&path, VERSION).await?;
     let compute = session.share(2);
     let mode = match compute.json::<Set>(GET_SET, &url).await {
@@ -131,12 +136,12 @@ pub(super) async fn of_set(
         outcome => outcome.map(|set| set.properties.orchestration_mode.unwrap_or_default()),
     };
     if mode.as_deref().is_ok_and(|mode| mode == "Flexible") {
-        let nics = format!("{below}/Microsoft.Network/networkInterfaces");
+        let nics = format!("{prefix}/Microsoft.Network/networkInterfaces");
         let nics = nics::list(session, &nics, nics::VERSION, seen).await?;
-        let public = format!("{below}/Microsoft.Network/publicIPAddresses");
+        let public = format!("{prefix}/Microsoft.Network/publicIPAddresses");
         let mut found = Found::new(nics, public);
         found.machines = of_flexible(session, subscription, group, &path).await?;
-        found.is_of_machines = true;
+        found.only_known_machines = true;
         return Ok(found);
     }
     let nics = format!("{path}/networkInterfaces");

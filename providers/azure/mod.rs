@@ -128,8 +128,8 @@ async fn subscription(
     join::add(found, settings, seen)
 }
 
-/// All interfaces of a subscription, and the tags and power states of its machines. The interfaces
-/// alone may be sufficient, so listing the machines gets only half of the remaining time.
+/// Fetches the network interfaces and machines for a search by tag. Listing the machines gets only
+/// half of the remaining time, so that tagged interfaces can still be returned if it times out.
 async fn tagged(
     session: &Session,
     settings: &Settings,

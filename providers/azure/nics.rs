@@ -17,7 +17,7 @@ const PUBLIC: &str = "public addresses, list";
 /// The API version for interfaces of ordinary machines.
 pub(super) const VERSION: &str = "2024-03-01";
 
-/// The only version that has the interfaces of uniform scale sets.
+/// The only API version that lists the interfaces of uniform scale sets.
 pub(super) const SET_VERSION: &str = "2018-10-01";
 
 #[derive(Debug, Deserialize)]
@@ -46,7 +46,7 @@ pub(super) struct Nic {
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct NicProperties {
-    /// `None` while its machine is deallocated.
+    /// Whether this is the machine's primary interface; `None` while the machine is deallocated.
     pub(super) primary: Option<bool>,
     pub(super) virtual_machine: Option<Id>,
     pub(super) ip_configurations: Vec<Config>,

@@ -1,8 +1,9 @@
-//! The transport, credential and errors for the Azure SDK.
+//! Makes the Azure SDK send its requests through this crate's HTTP client.
 //!
-//! The SDK follows links to the next page to any server, and sends the token there. It also reads
-//! responses of any size, and may log its requests. So it gets a placeholder as its token, and
-//! sends every request through [`super::session`], which adds the real token and applies limits.
+//! On its own, the SDK would send the access token to any server that a next-page link names. It
+//! also reads responses of any size, and may log its requests. So it gets a placeholder as its
+//! token, and sends every request through [`super::session`], which adds the real token and applies
+//! limits.
 
 use std::sync::Arc;
 

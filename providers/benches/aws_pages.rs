@@ -1,4 +1,4 @@
-//! Measures the cost of finding many EC2 instances: whole processes against a paged API on
+//! Measures the cost of finding many EC2 instances, by running each program against a mock API on
 //! loopback.
 //!
 //! ```text
@@ -10,9 +10,9 @@
 //! `quorate discover` and go-discover with the same query if the variables above are set. An
 //! instance in the response has all fields that Amazon sends, 2.3 KiB. Like Amazon's API, the mock
 //! paginates only if the client asks for a page size. go-discover does not ask, so an extra row
-//! measures it with pagination forced. Times and memory are those of GNU time: user and system
-//! seconds, and the peak of resident memory; the median of the runs. `serve INSTANCES` prints the
-//! endpoint and serves until it is stopped, for measurements with other tools.
+//! measures it with pagination forced. GNU time measures CPU time (user plus system) and peak
+//! resident memory. The table shows the median of the runs. `serve INSTANCES` prints the endpoint
+//! and serves until it is stopped, for measurements with other tools.
 
 use std::error::Error;
 use std::io::{self, Write as _};
@@ -36,14 +36,14 @@ const RUNS: usize = 5;
 const PAGE: usize = 1_000;
 
 /// The instance from which all others are generated.
-const MODEL: &str = include_str!("../aws/testdata/instances_1.xml");
+const TEMPLATE: &str = include_str!("../aws/testdata/instances_1.xml");
 
 /// State of the mock API: the number of instances, whether pagination is forced (non-zero), and the
 /// number of requests so far.
 #[derive(Debug, Default)]
 struct Api {
     instances: AtomicUsize,
-    pages_unasked: AtomicUsize,
+    force_pages: AtomicUsize,
     calls: AtomicUsize,
 }
 
@@ -94,7 +94,7 @@ async fn answer(State(api): State<Arc<Api>>, form: String) -> String {
         pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
     };
     let instances = api.instances.load(Ordering::Relaxed);
-    let is_paged = field("MaxResults").is_some() || api.pages_unasked.load(Ordering::Relaxed) > 0;
+    let is_paged = field("MaxResults").is_some() || api.force_pages.load(Ordering::Relaxed) > 0;
     let size = if is_paged { PAGE } else { instances };
     let from: usize = field("NextToken").map_or(0, |token| token.parse().unwrap_or(0));
     let to = instances.min(from + size);
@@ -103,9 +103,9 @@ async fn answer(State(api): State<Arc<Api>>, form: String) -> String {
 
 /// The response with the instances of one page.
 fn document(from: usize, to: usize, next: Option<usize>) -> String {
-    let (head, rest) = MODEL
+    let (head, rest) = TEMPLATE
         .split_once("    <item>\n      <reservationId>")
-        .unwrap_or((MODEL, ""));
+        .unwrap_or((TEMPLATE, ""));
     let (model, _) = rest.split_once("\n    </item>").unwrap_or((rest, ""));
     let mut text = head.to_owned();
     for number in from..to {
@@ -154,20 +154,20 @@ fn measure(runtime: &tokio::runtime::Runtime) -> Outcome<()> {
         "| program | instances | API pages | found | calls | time | CPU | peak memory |"
     )?;
     writeln!(out, "|---|---|---|---|---|---|---|---|")?;
-    for (instances, pages_unasked) in [(1_000, 0), (5_000, 0), (5_000, 1)] {
+    for (instances, force_pages) in [(1_000, 0), (5_000, 0), (5_000, 1)] {
         api.instances.store(instances, Ordering::Relaxed);
-        api.pages_unasked.store(pages_unasked, Ordering::Relaxed);
+        api.force_pages.store(force_pages, Ordering::Relaxed);
         for (name, path, words) in &programs {
             let is_go = *name == "go-discover";
-            // If the API always returns pages, only go-discover is affected.
-            if pages_unasked > 0 && !is_go {
+            // Force pagination only for go-discover. The other programs request it anyway.
+            if force_pages > 0 && !is_go {
                 continue;
             }
             let mut runs = Vec::new();
             for _run in 0..RUNS {
                 runs.push(run(&api, path, words, &text)?);
             }
-            let pages = if is_go && pages_unasked == 0 {
+            let pages = if is_go && force_pages == 0 {
                 "no"
             } else {
                 "by 1,000"
@@ -193,14 +193,14 @@ fn run(api: &Api, path: &str, words: &[&str], text: &str) -> Outcome<Run> {
         .stdin(Stdio::null())
         .output()?;
     let wall = started.elapsed();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     if !output.status.success() {
-        return Err(format!("{path}: {said}").into());
+        return Err(format!("{path}: {stderr}").into());
     }
-    let figures = said.rsplit("@ ").next().unwrap_or_default();
+    let figures = stderr.rsplit("@ ").next().unwrap_or_default();
     let figures: Vec<f64> = figures.split_whitespace().flat_map(str::parse).collect();
     let [user, system, peak] = figures.as_slice() else {
-        return Err(format!("unexpected output from GNU time: {said}").into());
+        return Err(format!("unexpected output from GNU time: {stderr}").into());
     };
     Ok(Run {
         found: String::from_utf8(output.stdout)?.split_whitespace().count(),

@@ -52,7 +52,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Returns why a droplet is excluded, or `None` if it matches.
-    pub(super) fn refuses(self, region: Option<&str>, status: &str) -> Option<String> {
+    pub(super) fn exclusion_reason(self, region: Option<&str>, status: &str) -> Option<String> {
         match (self.region, region) {
             (Some(wanted), Some(found)) if wanted != found => {
                 return Some(format!("is in the region {found}"));

@@ -71,7 +71,7 @@ impl Droplet {
         let status = self
             .status
             .unwrap_or_else(|| "of no known state".to_owned());
-        let dropped = wanted.refuses(region.as_deref(), &status);
+        let dropped = wanted.exclusion_reason(region.as_deref(), &status);
         let networks = self.networks.into_iter();
         let all = networks
             .flat_map(|both| [both.v4, both.v6])
@@ -84,8 +84,7 @@ impl Droplet {
             zone: region,
             name: self.name,
             state: Some(status),
-            // A tag is a single word. A colon in it is a convention and does not separate name and
-            // value.
+            // Tags have no values: `role:server` is one name, and the colon is only a convention.
             tags: tags.map(|tag| (tag, String::new())).collect(),
             addresses: all.filter_map(|network| network.address(vpc)).collect(),
             dropped,
@@ -95,7 +94,7 @@ impl Droplet {
 }
 
 impl Network {
-    /// The address. Private ones are in the droplet's VPC.
+    /// Parses the address. A private address is labelled with the droplet's VPC, for `network=`.
     fn address(&self, vpc: Option<&str>) -> Option<Address> {
         let ip: IpAddr = self.ip_address.as_ref()?.parse().ok()?;
         if self.kind.as_deref() != Some("private") {

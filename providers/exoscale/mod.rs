@@ -1,4 +1,4 @@
-//! Instances of Exoscale with a label, or of an instance pool.
+//! Exoscale instances with a label, or in an instance pool.
 //!
 //! API v2, as in the vendor's client egoscale, read 2026. Each zone has its own host. Requests are
 //! signed with EXO2-HMAC-SHA256. Lists are not paginated. Addresses: public ones in the list of

@@ -23,7 +23,7 @@ pub(super) struct Exo2 {
 impl Exo2 {
     /// Computes the `Authorization` header. `expires` is a Unix time in seconds.
     pub(super) fn authorization(&self, path: &str, expires: u64) -> String {
-        // The empty lines stand for body, parameters and headers.
+        // The body, query parameters and headers are all signed as empty lines.
         let text = format!("GET {path}\n\n\n\n{expires}");
         let signature = BASE64_STANDARD.encode(hmac_sha256(self.secret.reveal().as_bytes(), &text));
         let key = &self.key;

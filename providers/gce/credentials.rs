@@ -1,7 +1,7 @@
 //! Finds credentials, and gets a token with them.
 //!
 //! The order is that of Google's libraries (<https://google.aip.dev/auth/4110>, read 2026). Files
-//! are read through [`Io`](crate::Io), so that a simulated environment finds no real ones.
+//! are read through [`Io`](crate::Io), so that tests never pick up the machine's real credentials.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ const REFRESH: &str = "refresh the user's token";
 /// The default URL for refreshing a user's token.
 const TOKEN_URI: &str = "https://oauth2.googleapis.com/token";
 
-/// The kind of credentials. `Debug` shows only the kind.
+/// Where access tokens come from. `Debug` prints only the variant name, to hide secrets.
 pub(super) enum Source {
     /// The metadata server.
     Machine,

@@ -109,7 +109,7 @@ async fn add(
     let mut token = String::new();
     loop {
         let page: Page = session
-            .ask(|rest| {
+            .request(|rest| {
                 let call = rest
                     .post(LIST, &path)
                     .query("maxResults", PAGE_SIZE)

@@ -1,4 +1,4 @@
-//! Instances, and their addresses.
+//! Lists Compute Engine instances and extracts their addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -72,7 +72,7 @@ const ZONES_MAX: usize = 10;
 
 /// Tenths of the remaining time given to the aggregated list of all zones. That list is too slow in
 /// very large projects, so the rest is reserved for listing the zones individually.
-const TENTHS: u32 = 7;
+const TIMEOUT_TENTHS: u32 = 7;
 
 /// Adds the matching instances.
 pub(super) async fn read(
@@ -95,18 +95,18 @@ pub(super) async fn read(
         }
     }
     let known = seen.instances.len();
-    let outcome = read_aggregated(&session.tenths(TENTHS), settings, members, seen).await;
+    let outcome = read_aggregated(&session.tenths(TIMEOUT_TENTHS), settings, members, seen).await;
     match outcome {
         Err(error) if error.kind() == Kind::Timeout && seen.instances.len() == known => {
             let zones = zones::wanted(session, settings).await;
-            let zones = zones.map_err(|_says_less| error)?;
+            let zones = zones.map_err(|_less_specific| error)?;
             zones::read(session, zones, settings, members, seen).await
         }
         outcome => outcome,
     }
 }
 
-/// Adds the instances of all zones, with a call for each page.
+/// Adds the instances of all zones to `seen`, using the aggregated list.
 async fn read_aggregated(
     session: &Session<'_>,
     settings: &Settings,
@@ -151,13 +151,13 @@ pub(super) fn instance(
         instance.tags.insert("tags.items".to_owned(), tags);
     }
     let member = (zone.to_owned(), machine.name.clone());
-    instance.dropped = if !settings.takes_zone(zone) {
+    instance.dropped = if !settings.includes_zone(zone) {
         Some(format!("is in {zone}, which does not match `zone_pattern`"))
     } else if members.is_some_and(|members| !members.contains(&member)) {
         Some("is not in the instance group".to_owned())
     } else if let Some(tag) = lacks {
         Some(format!("does not have exactly the tag `{tag}`"))
-    } else if !settings.takes_state(&machine.status) {
+    } else if !settings.includes_state(&machine.status) {
         Some(format!("is {}", machine.status))
     } else {
         None

@@ -124,12 +124,12 @@ impl Settings {
     }
 
     /// Whether the query includes a zone.
-    pub(super) fn takes_zone(&self, zone: &str) -> bool {
+    pub(super) fn includes_zone(&self, zone: &str) -> bool {
         self.zones.as_ref().is_none_or(|zones| zones.is_match(zone))
     }
 
-    /// Whether a state is allowed.
-    pub(super) fn takes_state(&self, state: &str) -> bool {
+    /// Whether the query includes instances in this state.
+    pub(super) fn includes_state(&self, state: &str) -> bool {
         self.states.is_empty() || self.states.iter().any(|known| known == state)
     }
 }
@@ -269,12 +269,12 @@ mod tests {
     #[test]
     fn a_zone_pattern_matches_the_whole_name() {
         let all = settings("tag_value=t").unwrap();
-        assert!(all.takes_zone("us-east1-b"));
+        assert!(all.includes_zone("us-east1-b"));
         let some = settings("tag_value=t zone_pattern=\"us-east1-b|eu-.*\"").unwrap();
         let taken = ["us-east1-b", "eu-west1-a", "us-east1-bb", "my-eu-west1-a"];
         let taken: Vec<bool> = taken
             .into_iter()
-            .map(|zone| some.takes_zone(zone))
+            .map(|zone| some.includes_zone(zone))
             .collect();
         assert_eq!(taken, [true, true, false, false]);
     }
@@ -283,7 +283,7 @@ mod tests {
     fn every_state_of_the_reference_can_be_asked_for() {
         for state in ["STOPPED", "DEPROVISIONING", "STOPPED,TERMINATED"] {
             let settings = settings(&format!("tag_value=t status={state}")).unwrap();
-            assert!(!settings.takes_state("RUNNING"), "{state}");
+            assert!(!settings.includes_state("RUNNING"), "{state}");
         }
     }
 
@@ -297,7 +297,7 @@ mod tests {
         ];
         for (key, wanted) in rows {
             let settings = settings(&format!("tag_value=t {key}")).unwrap();
-            assert_eq!(states.map(|state| settings.takes_state(state)), wanted);
+            assert_eq!(states.map(|state| settings.includes_state(state)), wanted);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads lists page by page, including those for all zones and regions.
+//! Reads paginated lists, including aggregated lists, which span all zones and regions.
 //!
 //! If a zone or region cannot be read, the response has a warning, and the list continues
 //! (`returnPartialSuccess`). Each such warning is recorded as a [`crate::Gap`], a missing part of
@@ -94,7 +94,7 @@ pub(super) async fn pages<P: DeserializeOwned>(
     let mut token = String::new();
     loop {
         let page: P = session
-            .ask(|rest| {
+            .request(|rest| {
                 let call = rest.get(operation, path).query("maxResults", PAGE_SIZE);
                 let all = query.iter().copied().chain([("pageToken", token.as_str())]);
                 let given = all.filter(|(_, value)| !value.is_empty());
@@ -149,28 +149,28 @@ fn record_gaps(
     seen: &mut Seen,
     error: impl Fn(Kind) -> ResolveError,
 ) {
-    let told = |warning: &Option<Warning>| warning.as_ref()?.error(&error);
+    let to_error = |warning: &Option<Warning>| warning.as_ref()?.error(&error);
     let mut gaps = Vec::new();
     for (name, scope) in &page.items {
-        gaps.extend(told(&scope.warning).map(|error| (name.as_str(), error)));
+        gaps.extend(to_error(&scope.warning).map(|error| (name.as_str(), error)));
     }
     for name in &page.unreachables {
         let unreachable = error(Kind::Unavailable).with("cause", "unreachable");
         gaps.push((name.as_str(), unreachable));
     }
     // Skip the page's `UNREACHABLE` warning if it only summarises the failures collected above.
-    let is_sum = page
+    let is_summary = page
         .warning
         .as_ref()
         .is_some_and(|warning| warning.code == "UNREACHABLE");
-    if !is_sum || gaps.is_empty() {
-        gaps.extend(told(&page.warning).map(|error| ("the list", error)));
+    if !is_summary || gaps.is_empty() {
+        gaps.extend(to_error(&page.warning).map(|error| ("the list", error)));
     }
     for (name, error) in gaps {
         let part = part(name);
         let is_wanted = part
             .strip_prefix("zone ")
-            .is_none_or(|zone| settings.takes_zone(zone));
+            .is_none_or(|zone| settings.includes_zone(zone));
         if is_wanted && !seen.gaps.iter().any(|gap| gap.part == part) {
             seen.gap(part, error);
         }

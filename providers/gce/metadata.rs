@@ -1,9 +1,8 @@
-//! The metadata server of a machine in Google's cloud, for the machine's project and tokens of its
-//! service account.
+//! Reads this machine's project id and service account token from the GCE metadata server.
 //!
 //! Protocol: <https://cloud.google.com/compute/docs/metadata/querying-metadata>, read 2026.
 //! Requests do not use a proxy. A response is accepted only with Google's identifying header,
-//! because some networks, such as those of hotels, answer requests for every host.
+//! because captive portals respond to requests for every host.
 
 use serde::Deserialize;
 
@@ -17,8 +16,7 @@ const HOST: &str = "metadata.google.internal";
 /// Environment variable that overrides the host. It may include a port.
 const HOST_VARIABLE: &str = "GCE_METADATA_HOST";
 
-/// The metadata timeout is the lookup timeout divided by this number. It is shorter because
-/// requests may hang outside Google Cloud.
+/// Metadata requests get a third of the lookup timeout, because they may hang outside Google Cloud.
 const TIMEOUT_DIVISOR: u32 = 3;
 
 const PROJECT: &str = "ask the metadata server for the project";
@@ -31,7 +29,7 @@ struct Token {
 
 /// The project of the machine.
 pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
-    let reply = ask(rest, PROJECT, "computeMetadata/v1/project/project-id").await?;
+    let reply = request(rest, PROJECT, "computeMetadata/v1/project/project-id").await?;
     let text = String::from_utf8(reply.body).unwrap_or_default();
     let project = text.trim();
     let is_letter = |c: char| c.is_ascii_alphanumeric() || "-.:".contains(c);
@@ -46,7 +44,7 @@ pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
 /// A token of the machine's own service account.
 pub(super) async fn token(rest: &Rest<'_>) -> Result<Secret, ResolveError> {
     let path = "computeMetadata/v1/instance/service-accounts/default/token";
-    let reply = ask(rest, TOKEN, path).await?;
+    let reply = request(rest, TOKEN, path).await?;
     parse_token(&reply).ok_or_else(|| rest.error(Kind::Answer, TOKEN).with("reply", "no token"))
 }
 
@@ -56,7 +54,11 @@ pub(super) fn parse_token(reply: &Reply) -> Option<Secret> {
     (!access_token.is_empty()).then(|| Secret::new(access_token))
 }
 
-async fn ask(rest: &Rest<'_>, operation: &'static str, path: &str) -> Result<Reply, ResolveError> {
+async fn request(
+    rest: &Rest<'_>,
+    operation: &'static str,
+    path: &str,
+) -> Result<Reply, ResolveError> {
     let lookup = rest.lookup();
     let host = lookup.io.environment().value(HOST_VARIABLE);
     let host = host.unwrap_or_else(|| HOST.to_owned());

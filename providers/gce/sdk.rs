@@ -1,8 +1,9 @@
-//! Tokens from Google's library, which signs for service accounts and exchanges other identities.
+//! Fetches access tokens with Google's auth library, for service accounts, workload identities and
+//! impersonation.
 //!
-//! The library starts a task that keeps refreshing a token, and panics if that task panics. So it
-//! runs in its own tokio runtime, which ends with the call and stops the task. The library needs a
-//! process-wide TLS provider; if the process has set one, that is used.
+//! The library starts a task that keeps refreshing a token, and panics if that task panics. To
+//! contain that task, each call uses a separate tokio runtime and drops it afterwards. The library
+//! needs a process-wide TLS provider; if the process has set one, that is used.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ const OPERATION: &str = "get an access token";
 pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
     // This fails harmlessly if a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
-    let work = tokio::task::spawn_blocking(move || within(json, deadline));
+    let work = tokio::task::spawn_blocking(move || fetch_blocking(json, deadline));
     work.await.unwrap_or_else(|_panicked| {
         Err(error(Kind::Internal).with("cause", "Google's library panicked"))
     })
@@ -36,18 +37,18 @@ const fn error(kind: Kind) -> ResolveError {
     ResolveError::new(kind, NAME, OPERATION)
 }
 
-fn within(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
+fn fetch_blocking(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|failed| error(Kind::Internal).with_source(failed))?;
     runtime.block_on(async {
-        let outcome = tokio::time::timeout(deadline, ask(json)).await;
+        let outcome = tokio::time::timeout(deadline, fetch(json)).await;
         outcome.unwrap_or_else(|_elapsed| Err(error(Kind::Timeout)))
     })
 }
 
-async fn ask(json: Value) -> Result<Secret, ResolveError> {
+async fn fetch(json: Value) -> Result<Secret, ResolveError> {
     let credentials =
         build(json).map_err(|failed| error(Kind::Credentials).with("cause", &causes(&failed)))?;
     let token = credentials.access_token().await.map_err(|failed| {

@@ -1,4 +1,4 @@
-//! Access to the API for one lookup: project and token. The token can be renewed once.
+//! The authenticated Compute Engine client for one lookup. It renews a rejected token once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::project::{self, Project};
 /// The default URL of the API.
 const ENDPOINT: &str = "https://compute.googleapis.com";
 
-/// Project, token and API of one lookup. Clones share the token.
+/// An API client for one project. Clones share the access token.
 #[derive(Debug, Clone)]
 pub(super) struct Session<'a> {
     rest: Rest<'a>,
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
 
     /// Sends a call. If the token is rejected, it retries once with a new one: the metadata server
     /// may return a token that is about to expire.
-    pub(super) async fn ask<T: DeserializeOwned>(
+    pub(super) async fn request<T: DeserializeOwned>(
         &self,
         call: impl for<'r> Fn(&'r Rest<'r>) -> Call<'r>,
     ) -> Result<T, ResolveError> {

@@ -68,7 +68,7 @@ pub(super) async fn wanted(
     .await?;
     let some: Vec<String> = names
         .iter()
-        .filter(|name| settings.takes_zone(name))
+        .filter(|name| settings.includes_zone(name))
         .cloned()
         .collect();
     let pattern = session.rest().lookup().query.value("zone_pattern");

@@ -139,8 +139,8 @@ impl Server {
         let old = self.datacenter.and_then(|datacenter| datacenter.location);
         let zone = self.location.or(old).map(|place| place.name);
         let dropped = wanted
-            .refuses(&self.name, zone.as_deref())
-            .or_else(|| wanted.refuses_state(&self.status));
+            .exclusion_reason(&self.name, zone.as_deref())
+            .or_else(|| wanted.state_exclusion_reason(&self.status));
         let private = self.private_net.into_iter().flatten().enumerate();
         let private = private.filter_map(|(index, net)| net.address(index > 0, named));
         let public = self.public_net.and_then(|net| net.ipv4?.ip?.parse().ok());

@@ -105,7 +105,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Returns why a server with this name and location is excluded, or `None` if it matches.
-    pub(super) fn refuses(self, name: &str, location: Option<&str>) -> Option<String> {
+    pub(super) fn exclusion_reason(self, name: &str, location: Option<&str>) -> Option<String> {
         if let Some(wanted) = self.location.filter(|wanted| location != Some(wanted)) {
             return Some(format!("is not in {wanted}"));
         }
@@ -119,7 +119,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Returns why a cloud server in this state is excluded, or `None` if it matches.
-    pub(super) fn refuses_state(self, status: &str) -> Option<String> {
+    pub(super) fn state_exclusion_reason(self, status: &str) -> Option<String> {
         let is_wanted = self.status.split(',').any(|wanted| wanted.trim() == status);
         (!is_wanted).then(|| format!("is {status}"))
     }

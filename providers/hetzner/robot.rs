@@ -62,7 +62,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let rest = rest.with_basic(&user, &password).with_judge(judge);
     let call = rest.get(OPERATION, "server");
     let reply = call.exchange().await?;
-    // An account without servers gets this error and not an empty list.
+    // Treat this error as an empty list: Robot returns it for an account without servers.
     if reply.status == 404 && code(&reply).as_deref() == Some("SERVER_NOT_FOUND") {
         return Ok(());
     }
@@ -100,7 +100,7 @@ impl Server {
             "ready" => None,
             other => Some(format!("is {other}")),
         };
-        let dropped = wanted.refuses(&name, location).or(unusable);
+        let dropped = wanted.exclusion_reason(&name, location).or(unusable);
         let ip: Option<IpAddr> = self.ip.and_then(|ip| ip.parse().ok());
         Instance {
             id: Some(self.number.to_string()),

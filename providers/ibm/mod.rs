@@ -1,9 +1,9 @@
-//! Instances of IBM Cloud VPC with a tag, or of an instance group.
+//! IBM Cloud VPC instances with a tag, or in an instance group.
 //!
 //! VPC API, version 2025-08-26, with one host for each region. An API key, or the trusted profile
-//! of the instance, is exchanged for a token. Pagination: 100 entries per page, by link. Instances
-//! do not list their tags; the Global Search API v3 does. Address: the private IPv4 of the primary
-//! interface.
+//! of the instance, is exchanged for a token. Pagination: 100 entries per page, by link. The
+//! instance list has no tags, so they are looked up with the Global Search API v3. Address: the
+//! private IPv4 of the primary interface.
 
 mod reply;
 #[cfg(test)]

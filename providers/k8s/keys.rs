@@ -1,4 +1,4 @@
-//! The keys of `provider=k8s`, and the settings that they form.
+//! The keys of `provider=k8s`, and the settings parsed from them.
 //!
 //! This module does no I/O. go-discover's keys have the same names and meaning here.
 
@@ -76,13 +76,13 @@ pub(super) enum AddressSource {
     Name,
 }
 
-/// The requirements for pods and endpoints.
+/// The query's settings for selecting pods or endpoints, and their addresses and ports.
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
     pub(super) place: AddressSource,
     pub(super) include_not_ready: bool,
-    /// Whether all of a pod's addresses are candidates, because the query has `addr` to choose
-    /// among them. Otherwise only the first is used, unless `network` selects another.
+    /// Whether the query sets `addr`, which then chooses among all addresses of a dual-stack pod.
+    /// Without `addr`, only the first address is used, unless `network` selects another.
     pub(super) all_families: bool,
     pub(super) port_name: Option<String>,
     /// Whether the query has a `port`, so that the pod's ports are ignored.
@@ -222,7 +222,7 @@ fn check_replicas(text: &str) -> Result<(), String> {
 }
 
 fn check_number(text: &str) -> Result<(), String> {
-    // The number must be small enough that the highest ordinal does not overflow.
+    // Limit `start`, so that adding `replicas` cannot overflow.
     match text.parse::<u32>() {
         Ok(count) if count <= 1_000_000 => Ok(()),
         _ => Err(format!("must be a number from 0 to 1000000, not `{text}`")),

@@ -3,7 +3,8 @@
 //! This module does no I/O. Format:
 //! <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, read 2026. Unsupported
 //! settings are ignored, except those that change the user or the trusted certificates: these are
-//! errors. Errors contain names from the file, but no values.
+//! errors. Error messages may name a context, cluster or user, but never quote values, which may be
+//! secret.
 
 use std::path::Path;
 
@@ -12,14 +13,14 @@ use serde_json::Value;
 
 use crate::{decode_text, yaml};
 
-/// The chosen context.
+/// The cluster, user and namespace of the selected kubeconfig context.
 pub(super) struct Chosen {
     pub(super) cluster: Cluster,
     pub(super) user: User,
     pub(super) namespace: Option<String>,
 }
 
-/// The content of one or several files.
+/// A parsed kubeconfig, possibly merged from several files.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct File {
@@ -49,7 +50,7 @@ pub(super) struct Cluster {
     pub(super) extensions: Option<Vec<Extension>>,
 }
 
-/// An extension, which only certain programs read.
+/// Extra cluster configuration for other programs, such as credential plugins.
 #[derive(Deserialize)]
 pub(super) struct Extension {
     pub(super) name: String,

@@ -1,4 +1,4 @@
-//! Reads a list of the API page by page.
+//! Reads a paginated list from the Kubernetes API.
 //!
 //! Paging: <https://kubernetes.io/docs/reference/using-api/api-concepts/>, section "Retrieving
 //! large results sets in chunks", read 2026. A `continue` token expires after about five minutes;
@@ -28,7 +28,7 @@ struct Metadata {
     next: Option<String>,
 }
 
-/// What is listed.
+/// A list request: the resource path and its selectors.
 #[derive(Debug, Clone)]
 pub(super) struct List {
     pub(super) operation: &'static str,

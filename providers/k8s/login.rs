@@ -2,9 +2,9 @@
 //! service account.
 //!
 //! The order is: `kubeconfig`, `KUBECONFIG` (a list of files), `~/.kube/config`, the pod's service
-//! account. With only `endpoint`, no credentials are used, as for `kubectl proxy`. If a configured
-//! file is invalid, that is an error, and the next source is not tried. All files are read for each
-//! lookup, because the tokens in them are replaced every hour.
+//! account. If none of them exists, `endpoint` is used without credentials, which suits
+//! `kubectl proxy`. If a configured file is invalid, that is an error, and the next source is not
+//! tried. All files are read for each lookup, because the tokens in them are replaced every hour.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use crate::{
 /// The directory with the credentials of a pod's service account.
 pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Maximum file size. A kubeconfig with a hundred clusters has 600 KiB.
+/// Maximum file size. A kubeconfig with a hundred clusters is about 600 KiB.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
 /// The address of the API, certificates and credentials.
@@ -279,7 +279,7 @@ async fn pem(
     }
 }
 
-/// The namespace of the pod in which this program runs, without a request.
+/// Reads this pod's namespace from `POD_NAMESPACE` or the service account's files.
 pub(super) async fn own_namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     match lookup.io.environment().value("POD_NAMESPACE") {
         Some(name) => Ok(name),

@@ -37,7 +37,8 @@ pub(super) async fn ordinals(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), 
     Ok(())
 }
 
-/// Adds the addresses of a Service's name. With `port_name`, adds each pod with its name and port.
+/// Resolves a Service's DNS name and adds the addresses to `seen`. With `port_name`, queries SRV
+/// records instead, which also give each pod's name and port.
 pub(super) async fn service(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let namespace = namespace(lookup).await?;
     let domain = keys::domain(lookup.query);

@@ -19,7 +19,7 @@ use crate::{Command, Identity, Lookup, ResolveError, Secret};
 /// Timeout for the credential plugin. The lookup's timeout applies instead if it is shorter.
 const DEADLINE: Duration = Duration::from_secs(15);
 
-/// Maximum size of the program's output. A token and a certificate have 10 KiB.
+/// Maximum size of the program's output. A token and a certificate are about 10 KiB.
 const OUTPUT_BYTES_MAX: usize = 256 << 10;
 
 const OPERATION: &str = "run the kubeconfig's credential plugin";
@@ -64,7 +64,7 @@ pub(super) async fn run(
         return Err(wrong("it needs an interactive terminal"));
     }
     let about = plugin.provide_cluster_info;
-    let about = about.then(|| about_cluster(cluster, login.roots_pem.as_deref()));
+    let about = about.then(|| cluster_info(cluster, login.roots_pem.as_deref()));
     let command = command(lookup, plugin, about);
     let output = lookup.io.exec().run(command).await;
     let output =
@@ -98,7 +98,7 @@ const CONFIG: &str = "client.authentication.k8s.io/exec";
 
 /// Describes the cluster to a credential plugin that calls the Kubernetes API itself. Root
 /// certificates are passed inline, not as a file path.
-fn about_cluster(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
+fn cluster_info(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
     let mut extensions = cluster.extensions.iter().flatten();
     let config = extensions.find(|one| one.name == CONFIG);
     let mut about = json!({
@@ -115,22 +115,22 @@ fn about_cluster(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
     about
 }
 
-fn command(lookup: Lookup<'_>, plugin: &Plugin, about_cluster: Option<Value>) -> Command {
+fn command(lookup: Lookup<'_>, plugin: &Plugin, cluster_info: Option<Value>) -> Command {
     let program = plugin.command.clone();
     let arguments = plugin.args.iter().flatten().cloned();
     let mut environment = lookup.io.environment().all();
     let own = plugin.env.iter().flatten();
     environment.extend(own.map(|one| (one.name.clone(), one.value.clone())));
     let mut spec = json!({"interactive": false});
-    if let (Some(spec), Some(about)) = (spec.as_object_mut(), about_cluster) {
+    if let (Some(spec), Some(about)) = (spec.as_object_mut(), cluster_info) {
         spec.insert("cluster".to_owned(), about);
     }
-    let asked = json!({
+    let exec_info = json!({
         "apiVersion": plugin.api_version,
         "kind": "ExecCredential",
         "spec": spec,
     });
-    environment.insert("KUBERNETES_EXEC_INFO".to_owned(), asked.to_string());
+    environment.insert("KUBERNETES_EXEC_INFO".to_owned(), exec_info.to_string());
     Command {
         argv: std::iter::once(program).chain(arguments).collect(),
         environment,

@@ -1,7 +1,7 @@
 //! Converts pods to instances.
 //!
-//! This module does no I/O. As in go-discover, a pod is used if it is running and no condition says
-//! that it is not ready, and an annotation names its port. There are two differences: pods that are
+//! This module does no I/O. As in go-discover, a pod is included if it is running, unless it is
+//! reported as not ready. An annotation may set its port. Unlike in go-discover, pods that are
 //! being deleted are left out, and an invalid port is an error.
 
 use std::collections::BTreeMap;
@@ -96,7 +96,7 @@ struct Condition {
 
 impl Pod {
     /// Kind and name of the pod's controller. A `ReplicaSet` named `<deployment>-<template hash>`
-    /// counts as its Deployment, because a Deployment has two such sets during a rollout.
+    /// counts as its Deployment, so that old and new pods find each other during a rollout.
     pub(super) fn controller(&self) -> Option<String> {
         let mut owners = self.metadata.owner_references.iter().flatten();
         let Owner { kind, name, .. } = owners.find(|one| one.controller == Some(true))?;

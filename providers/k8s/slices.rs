@@ -1,4 +1,4 @@
-//! Merges the `EndpointSlices` of a Service to one instance per pod.
+//! Merges the `EndpointSlices` of a Service into one instance per pod.
 //!
 //! This module does no I/O. Format:
 //! <https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/>, read 2026. A slice
@@ -66,7 +66,7 @@ struct Port {
 /// `EndpointSlices` yields one instance.
 #[derive(Debug, Default)]
 pub(super) struct Merged {
-    places: HashMap<String, usize>,
+    indexes: HashMap<String, usize>,
 }
 
 impl Merged {
@@ -84,12 +84,12 @@ impl Merged {
             let found = endpoint.instance(namespace, service, &port, wanted);
             let id = found.id.clone().unwrap_or_default();
             // Verify the id at the stored index, which may be stale if the listing was restarted.
-            let place = self.places.get(&id).copied();
+            let place = self.indexes.get(&id).copied();
             let known = place.and_then(|place| seen.get_mut(place));
             if let Some(known) = known.filter(|known| known.id == found.id) {
                 merge(known, found, wanted);
             } else {
-                self.places.insert(id, seen.len());
+                self.indexes.insert(id, seen.len());
                 seen.push(found);
             }
         }

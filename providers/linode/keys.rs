@@ -54,8 +54,8 @@ pub(super) fn wants_vpc(query: &Query) -> bool {
     query.value("address_type") == Some("vpc_v4")
 }
 
-/// Whether this Linode lacks a private IPv4 address that the query would select. Returns `false` if
-/// the query does not accept `private_v4`, or prefers a kind of address that the Linode has.
+/// Whether the query would use this Linode's private IPv4 address, but the Linode has none. For
+/// example, with `addr=public_v4,private_v4` this is true only if the Linode has neither kind.
 pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
     let private = AddressKind::PrivateV4.as_str();
     let order = query.value("addr").or_else(|| query.value("address_type"));
@@ -72,7 +72,7 @@ pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
 }
 
 /// Returns why a Linode in this state is excluded, or `None` if it matches.
-pub(super) fn refuses(query: &Query, status: &str) -> Option<String> {
+pub(super) fn exclusion_reason(query: &Query, status: &str) -> Option<String> {
     let list = query.value("status").unwrap_or("running");
     let is_wanted = list.split(',').any(|wanted| wanted.trim() == status);
     (!is_wanted).then(|| format!("is {status}"))

@@ -4,8 +4,8 @@
 //! vendor's client linodego, both read 2026. Authentication: a token. Pagination: 500 Linodes per
 //! page, by number. Rate limits: status 429 with `Retry-After`. The API filters by tag and region,
 //! which are sent in a header. A Linode has public IPv4 and IPv6 addresses, and optionally a
-//! private IPv4 address that can be reached within its region. Addresses in a VPC are in another
-//! list, which is read only if it is needed.
+//! private IPv4 address that can be reached within its region. VPC addresses need a separate
+//! request, which is sent only when necessary.
 
 mod keys;
 mod reply;

@@ -66,7 +66,7 @@ pub(super) fn filter(query: &Query) -> String {
 impl Linode {
     /// Converts to an [`Instance`], marked as excluded if it does not match.
     pub(super) fn instance(self, query: &Query) -> Instance {
-        let dropped = keys::refuses(query, &self.status);
+        let dropped = keys::exclusion_reason(query, &self.status);
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());
         let v6 = v6.and_then(|text| text.parse().ok()).map(Address::public);
         let v4 = self.ipv4.into_iter().flatten().map(Address::of);

@@ -19,10 +19,10 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 /// The domain of Oracle's commercial realm. Other realms have their own domains.
 const DOMAIN: &str = "oraclecloud.com";
 
-/// The metadata of an instance.
+/// What the metadata service reports about this machine.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Own {
+struct InstanceMetadata {
     canonical_region_name: String,
     compartment_id: String,
     region_info: Option<Realm>,
@@ -50,7 +50,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
         machine::inside(&rest, Cloud::Oracle).await?
     };
     if let Some(metadata) = &metadata {
-        let own: Own = metadata.json("opc/v2/instance/").await?;
+        let own: InstanceMetadata = metadata.json("opc/v2/instance/").await?;
         region.get_or_insert(own.canonical_region_name);
         compartment.get_or_insert(own.compartment_id);
         let realm = own.region_info.and_then(|of| of.realm_domain_component);
@@ -74,8 +74,8 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
     };
     let compartment = compartment.or_else(|| of_profile("tenancy"));
     let compartment = compartment.ok_or_else(|| missing("no `compartment_id`"))?;
-    let is_told = ["compartment_id", "region"].map(|key| lookup.query.value(key).is_some());
-    if is_told != [true, true] {
+    let is_configured = ["compartment_id", "region"].map(|key| lookup.query.value(key).is_some());
+    if is_configured != [true, true] {
         let origin = if metadata.is_some() {
             "the instance"
         } else {

@@ -65,7 +65,7 @@ impl Signer for Rsa {
             .map(|(name, value)| format!("{name}: {value}"));
         let lines: Vec<String> = lines.collect();
         let names: Vec<&str> = signed.iter().map(|(name, _)| *name).collect();
-        let pass = format!(
+        let auth_header = format!(
             "Signature version=\"1\",keyId=\"{}\",algorithm=\"rsa-sha256\",headers=\"{}\",signature=\"{}\"",
             self.id,
             names.join(" "),
@@ -75,7 +75,7 @@ impl Signer for Rsa {
             .iter()
             .filter(|(name, _)| ["date", "x-content-sha256"].contains(name));
         let own = own.map(|(name, value)| (HeaderName::from_static(name), value));
-        for (name, value) in own.chain([(AUTHORIZATION, &pass)]) {
+        for (name, value) in own.chain([(AUTHORIZATION, &auth_header)]) {
             if let Ok(value) = HeaderValue::from_str(value) {
                 request.headers.insert(name, value);
             }

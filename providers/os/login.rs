@@ -37,7 +37,7 @@ struct Endpoint {
 }
 
 #[derive(Debug, Deserialize)]
-struct Own {
+struct InstanceMetadata {
     project_id: String,
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
     let region = lookup.value("region");
     let (url, region) = endpoint(&rest, issued.token, region.as_deref())?;
     match lookup.value("region") {
-        Some(_told) => machine::searched(lookup, "region", &region),
+        Some(_configured) => machine::searched(lookup, "region", &region),
         None => lookup
             .io
             .searched(&format!("region {region} (the cloud's only region)")),
@@ -135,7 +135,7 @@ async fn scope(rest: &Rest<'_>) -> Result<Option<Value>, ResolveError> {
     let Some(metadata) = machine::inside(rest, Cloud::OpenStack).await? else {
         return Ok(None);
     };
-    let own: Own = metadata.json("openstack/latest/meta_data.json").await?;
+    let own: InstanceMetadata = metadata.json("openstack/latest/meta_data.json").await?;
     Ok(by_id(own.project_id))
 }
 

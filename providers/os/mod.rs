@@ -1,4 +1,4 @@
-//! Servers of an `OpenStack` project with a certain metadata entry. This includes OVH Public Cloud.
+//! `OpenStack` servers with a given metadata entry, in one project. This includes OVH Public Cloud.
 //!
 //! Identity API v3, <https://docs.openstack.org/api-ref/identity/v3/>, and Compute API v2.1,
 //! <https://docs.openstack.org/api-ref/compute/>, both read 2026. A password, a token or an

@@ -1,9 +1,9 @@
 //! Virtual machines and containers of a Proxmox cluster with a tag.
 //!
 //! Proxmox VE's API, <https://pve.proxmox.com/pve-docs/api-viewer/>, read 2026: one list of all
-//! guests, and one call for the addresses of each. A virtual machine reports them through its guest
-//! agent, a container through its host. Authentication: an API token. Guests that the token may not
-//! read are missing from the list without notice.
+//! guests, and one call for the addresses of each. A virtual machine's addresses come from its
+//! guest agent, and a container's from the Proxmox host. Authentication: an API token. Guests that
+//! the token may not read are silently omitted from the list.
 
 mod reply;
 #[cfg(test)]
@@ -95,8 +95,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     };
     let token = lookup.needed_secret("api_token").await?;
     let rest = Rest::open(lookup, &host).await?.knowing(&token);
-    let pass = Secret::new(format!("PVEAPIToken={}", token.reveal()));
-    let rest = rest.with_header("authorization", &pass);
+    let auth_header = Secret::new(format!("PVEAPIToken={}", token.reveal()));
+    let rest = rest.with_header("authorization", &auth_header);
     let call = rest.get(GUESTS, "api2/json/cluster/resources");
     let list: reply::Data<Vec<reply::Guest>> = call.query("type", "vm").json().await?;
     if list.data.is_empty() {
@@ -140,7 +140,7 @@ async fn with_addresses(
     let outcome = async {
         let reply = call.send().await?;
         if reply.status != 200 {
-            // The guest has no addresses yet. They are known once its guest agent runs.
+            // The guest agent is not running, so return the instance without addresses.
             return Ok(instance);
         }
         let interfaces = if is_container {

@@ -33,7 +33,7 @@ pub(super) const DEFAULT_ZONE: &str = "fr-par-1";
 /// 2026). Zones added since then can be selected with `zone=`.
 const REGIONS: [(&str, u8); 4] = [("fr-par", 3), ("it-mil", 1), ("nl-ams", 3), ("pl-waw", 3)];
 
-/// Old region names of go-discover. Each of them meant one zone.
+/// The legacy region names that go-discover uses, and the single zone that each stands for.
 const OLD: [(&str, &str); 2] = [("ams1", "nl-ams-1"), ("par1", "fr-par-1")];
 
 /// The selected zones; `None` if the query names none.

@@ -1,11 +1,11 @@
-//! Instances of Scaleway with a tag.
+//! Scaleway instances with a tag.
 //!
 //! Instance API v1, <https://www.scaleway.com/en/developers/api/instances/>, and IPAM API v1,
 //! <https://www.scaleway.com/en/developers/api/ipam/>, with the vendor's client, all read 2026.
 //! Authentication: a secret key in a header. Pagination: 100 entries per page, by number. Instances
-//! are listed by zone. For private networks, an instance lists only its interfaces; their addresses
-//! are in the IPAM list of the region, which is read if there are any. The API hosts that
-//! go-discover uses no longer exist.
+//! are listed by zone. An instance lists its private network interfaces without their addresses.
+//! These are fetched from the region's IP address management (IPAM) API when needed. The API hosts
+//! that go-discover uses no longer exist.
 
 mod keys;
 mod reply;
@@ -124,7 +124,7 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
     };
     let (zones, origin) = match machine::inside(rest, Cloud::Scaleway).await? {
         Some(metadata) => {
-            let own: reply::Own = metadata.json("conf?format=json").await?;
+            let own: reply::InstanceMetadata = metadata.json("conf?format=json").await?;
             let region = reply::region_of(&own.zone);
             let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
             // Check whether this machine's zone is missing from the known zones. A legacy name such

@@ -56,9 +56,9 @@ struct Resource {
     id: Option<String>,
 }
 
-/// The metadata of an instance.
+/// What the metadata service reports about this machine.
 #[derive(Debug, Deserialize)]
-pub(super) struct Own {
+pub(super) struct InstanceMetadata {
     pub(super) zone: String,
 }
 

@@ -19,8 +19,8 @@ use tokio::net::TcpListener;
 
 use crate::{Program, Sandbox, client, gaps, program, shown};
 
-/// The number of reservations, each with one instance, and how many are on a page. The 1,000 per
-/// page that `aws` requests would take moto minutes to create.
+/// The instance count and page size for the pagination test. The real page size is 1,000, but moto
+/// would take minutes to create that many instances.
 const MANY: usize = 25;
 const PAGE: usize = 10;
 

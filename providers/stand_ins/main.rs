@@ -27,7 +27,7 @@ use eventually::{PATIENCE, eventually};
 use program::{Program, Sandbox, program};
 use quorate_providers::{Answer, Io, Query, ResolveError, resolve};
 
-/// Resolves a string with the real network of this machine.
+/// Resolves a query with the real network of this machine.
 async fn ask(string: &str) -> Result<Answer, ResolveError> {
     resolve(&Query::parse(string).unwrap(), &Io::real()).await
 }

@@ -1,9 +1,9 @@
-//! Instances of Tencent Cloud (CVM) with a tag.
+//! Tencent Cloud CVM instances with a tag.
 //!
 //! CVM API 2017-03-12, `DescribeInstances`, <https://www.tencentcloud.com/document/api/213/33258>,
 //! read 2026. Requests are signed with TC3-HMAC-SHA256. Pagination: 100 instances per page, by
-//! offset. Rate limit: 40 requests a second. Errors have status 200. Machines of the product
-//! Lighthouse have another API and are not found.
+//! offset. Rate limit: 40 requests a second. Errors have status 200. Lighthouse instances have a
+//! separate API and are not supported.
 
 mod reply;
 mod scaling;
@@ -128,7 +128,8 @@ async fn list(
         let call = rest.post(OPERATION, "").body(&body)?;
         let page = call.json::<reply::Envelope<reply::Page>>().await?.response;
         offset += page.instance_set.len();
-        // Offsets always differ, so repeated pages are detected by their last instance.
+        // Detect a repeated page by its last instance id. The offset cannot reveal one, because it
+        // is computed locally.
         let last = page.instance_set.last();
         let last = last.map_or_else(String::new, |one| one.instance_id.clone());
         let found = page.instance_set.into_iter();

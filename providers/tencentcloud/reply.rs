@@ -60,16 +60,16 @@ struct Tag {
 #[derive(Debug, Deserialize)]
 struct Failure {
     #[serde(rename = "Error")]
-    error: Why,
+    error: ApiError,
 }
 
 #[derive(Debug, Deserialize)]
-struct Why {
+struct ApiError {
     #[serde(rename = "Code")]
     code: String,
 }
 
-/// Classifies a response. Errors have status 200.
+/// Classifies a response. The API reports errors in the body, with HTTP status 200.
 pub(super) fn judge(reply: &crate::Reply) -> Option<Kind> {
     if let Some(kind) = judge_status(reply) {
         return Some(kind);

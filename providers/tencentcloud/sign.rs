@@ -26,13 +26,13 @@ impl Signer for Tc3 {
         let kind = request.headers.get(CONTENT_TYPE);
         let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
         let host = auth::host(request);
-        let Self(Account { pair, region, .. }, action) = self;
-        let pass = authorization(pair, [action.service, kind, &host], &request.body, now);
+        let Self(Account { pair, region }, action) = self;
+        let auth_header = authorization(pair, [action.service, kind, &host], &request.body, now);
         let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         let seconds = since.as_secs().to_string();
         let token = pair.token.as_ref().map(crate::Secret::reveal);
         for (name, value) in [
-            ("authorization", Some(pass.as_str())),
+            ("authorization", Some(auth_header.as_str())),
             ("x-tc-action", Some(action.name)),
             ("x-tc-region", Some(region)),
             ("x-tc-timestamp", Some(&seconds)),

@@ -1,4 +1,4 @@
-//! Servers of `UpCloud` with a label, or of a server group.
+//! `UpCloud` servers with a label, or in a server group.
 //!
 //! API 1.3, as in the vendor's client upcloud-go-api, read 2026. Authentication: a token. One list
 //! has all servers that the account may see, and the addresses of each take another call.

@@ -1,9 +1,9 @@
-//! Virtual machines of vSphere with a tag.
+//! vSphere virtual machines with a tag.
 //!
 //! vSphere Automation API of vCenter 7.0 Update 2 and later,
 //! <https://developer.broadcom.com/xapis/vsphere-automation-api/latest/>, read 2026. User and
-//! password open a session, which is closed at the end. The API needs the ids of category and tag,
-//! and finding an id by its name takes one call each. `VMware` Tools in the guest report its
+//! password open a session, which is closed at the end. The API identifies categories and tags by
+//! id, so each candidate is fetched to compare its name. `VMware` Tools in the guest report its
 //! addresses, with one call for each machine.
 
 mod keys;
@@ -139,7 +139,7 @@ async fn with_addresses(
     let outcome = async {
         let reply = call.send().await?;
         if reply.status != 200 {
-            // The machine has no addresses yet. They are known once the guest runs.
+            // VMware Tools is not running, so return the instance without addresses.
             return Ok(instance);
         }
         let interfaces: Vec<reply::Interface> = call.parse(&reply)?;

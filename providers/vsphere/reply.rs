@@ -63,8 +63,8 @@ pub(super) fn machines(tagged: Vec<Tagged>) -> Vec<String> {
 /// not help.
 pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
     let failure = serde_json::from_slice::<Failure>(&reply.body);
-    let is_silent = failure.is_ok_and(|failure| failure.error_type == "SERVICE_UNAVAILABLE");
-    if reply.status == 503 && is_silent {
+    let lacks_tools = failure.is_ok_and(|failure| failure.error_type == "SERVICE_UNAVAILABLE");
+    if reply.status == 503 && lacks_tools {
         return None;
     }
     judge_status(reply)

@@ -35,8 +35,8 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     if let Some(time) = lookup.query.value("timeout") {
         rest = rest.within(time::duration(time).unwrap_or(Duration::MAX));
     }
-    let asking = rest.clone().with_basic(&user, &password);
-    let token: String = asking.post(LOG_IN, "api/session").json().await?;
+    let login = rest.clone().with_basic(&user, &password);
+    let token: String = login.post(LOG_IN, "api/session").json().await?;
     let rest = rest.knowing(&password);
     Ok(rest.with_header("vmware-api-session-id", &Secret::new(token)))
 }
@@ -69,14 +69,14 @@ async fn named(
     key: &'static str,
 ) -> Result<String, ResolveError> {
     let wanted = rest.lookup().query.value(key).unwrap_or_default();
-    let ask = async |id: String| {
+    let fetch_name = async |id: String| {
         let call = rest.get(operation, &format!("{path}/{}", escape(&id)));
         let named = call.json::<Named>().await;
         named.map(|named| (id, named.name))
     };
-    let asked: Vec<_> = ids.into_iter().map(ask).collect();
-    let mut asked = stream::iter(asked).buffer_unordered(CONCURRENCY);
-    while let Some(found) = asked.next().await {
+    let requests: Vec<_> = ids.into_iter().map(fetch_name).collect();
+    let mut requests = stream::iter(requests).buffer_unordered(CONCURRENCY);
+    while let Some(found) = requests.next().await {
         let (id, name) = found?;
         if name == wanted {
             return Ok(id);

@@ -1,4 +1,4 @@
-//! Instances of Vultr with a tag.
+//! Vultr instances with a tag.
 //!
 //! API v2, <https://www.vultr.com/api/#tag/instances/operation/list-instances>, and the vendor's
 //! client govultr, read 2026. Authentication: a token, which may be limited to certain IP

@@ -1,6 +1,6 @@
 //! Response types for a page of instances.
 //!
-//! This module does no I/O. Missing values are empty strings.
+//! This module does no I/O. The API returns empty strings for missing values.
 
 use serde::Deserialize;
 

@@ -1,7 +1,6 @@
-//! Calls of the ECS API: JSON 1.1, signed with Signature Version 4 by Amazon's own crate for
-//! signatures.
+//! A minimal ECS client. It uses the JSON 1.1 protocol and signs requests with `aws-sigv4`.
 //!
-//! The SDK's crate for ECS has fifty thousand lines, and only three calls are needed.
+//! The SDK's ECS crate is not used: it has fifty thousand lines, and only three calls are needed.
 
 use std::time::SystemTime;
 
@@ -19,7 +18,7 @@ use serde_json::{Value, json};
 use crate::{Kind, Pages, ResolveError};
 
 use super::super::NAME;
-use super::super::regions::Part;
+use super::super::regions::RegionSearch;
 use super::super::transport::Signed;
 use super::BATCH;
 
@@ -37,29 +36,29 @@ pub(super) trait List: DeserializeOwned {
     fn parts(self) -> (Vec<String>, Option<String>);
 }
 
-/// The API of one region.
+/// An ECS client for one region.
 #[derive(Debug, Clone)]
 pub(super) struct Api<'a> {
-    part: Part<'a>,
+    search: RegionSearch<'a>,
     url: Url,
 }
 
 impl<'a> Api<'a> {
-    pub(super) async fn open(part: &Part<'a>) -> Result<Self, ResolveError> {
-        let base = match endpoint(part) {
+    pub(super) async fn open(search: &RegionSearch<'a>) -> Result<Self, ResolveError> {
+        let base = match endpoint(search) {
             Some(base) => base,
-            None => of_region(part).await?,
+            None => regional_endpoint(search).await?,
         };
-        let url = part.transport.rest(&base).await?.base().clone();
-        let part = part.clone();
-        Ok(Self { part, url })
+        let url = search.transport.rest(&base).await?.base().clone();
+        let search = search.clone();
+        Ok(Self { search, url })
     }
 
     /// Returns a clone whose timeout is the remaining time divided by `of`.
     pub(super) fn share(&self, of: u32) -> Self {
-        let transport = &self.part.transport;
+        let transport = &self.search.transport;
         let mut share = self.clone();
-        share.part.transport = transport.within(transport.left() / of.max(1));
+        share.search.transport = transport.within(transport.left() / of.max(1));
         share
     }
 
@@ -69,14 +68,14 @@ impl<'a> Api<'a> {
         operation: &'static str,
         mut input: Value,
     ) -> Result<Vec<String>, ResolveError> {
-        let rest = self.part.transport.rest(self.url.as_str()).await?;
+        let rest = self.search.transport.rest(self.url.as_str()).await?;
         let mut pages = Pages::new(&rest, operation);
         let mut found = Vec::new();
         loop {
             if let Some(input) = input.as_object_mut() {
                 input.insert("maxResults".to_owned(), json!(BATCH));
             }
-            let (names, next) = self.ask::<L>(operation, &input).await?.parts();
+            let (names, next) = self.request::<L>(operation, &input).await?.parts();
             found.extend(names);
             let Some(next) = next.filter(|next| !next.is_empty()) else {
                 return Ok(found);
@@ -89,16 +88,16 @@ impl<'a> Api<'a> {
     }
 
     /// Sends a call. If the credentials are refused, it repeats the call once with new ones.
-    pub(super) async fn ask<T: DeserializeOwned>(
+    pub(super) async fn request<T: DeserializeOwned>(
         &self,
         operation: &'static str,
         input: &Value,
     ) -> Result<T, ResolveError> {
-        let account = self.part.account;
+        let account = self.search.account;
         let credentials = account.credentials().await;
-        let transport = &self.part.transport;
-        let ask = || self.once(operation, input, &credentials);
-        match transport.retry_on_skew(ask).await {
+        let transport = &self.search.transport;
+        let request = || self.once(operation, input, &credentials);
+        match transport.retry_on_skew(request).await {
             Err(error) if error.kind() == Kind::Credentials => {
                 let others = account.renewed(&credentials).await?.ok_or(error)?;
                 self.once(operation, input, &others).await
@@ -113,7 +112,7 @@ impl<'a> Api<'a> {
         input: &Value,
         credentials: &Credentials,
     ) -> Result<T, ResolveError> {
-        let transport = &self.part.transport;
+        let transport = &self.search.transport;
         let now = transport.clock().now();
         let signed = self.signed(operation, input, credentials, now);
         let reply = transport.send(operation, signed?).await?;
@@ -121,7 +120,7 @@ impl<'a> Api<'a> {
         rest.post(operation, "").parse(&reply)
     }
 
-    /// The request, signed for the current time.
+    /// Builds the request and signs it with the timestamp `now`.
     fn signed(
         &self,
         operation: &'static str,
@@ -142,7 +141,7 @@ impl<'a> Api<'a> {
         let identity: Identity = credentials.clone().into();
         let params = SigningParams::builder()
             .identity(&identity)
-            .region(self.part.region)
+            .region(self.search.region)
             .name(SERVICE)
             .time(now)
             .settings(SigningSettings::default())
@@ -171,22 +170,23 @@ impl<'a> Api<'a> {
 }
 
 /// The configured endpoint: from the query, or else the environment, or else the profile.
-fn endpoint(part: &Part<'_>) -> Option<String> {
-    let value = |name| part.transport.lookup().io.environment().value(name);
-    let own = part.settings.endpoint.clone();
+fn endpoint(search: &RegionSearch<'_>) -> Option<String> {
+    let value = |name| search.transport.lookup().io.environment().value(name);
+    let own = search.settings.endpoint.clone();
     own.or_else(|| value("AWS_ENDPOINT_URL_ECS"))
-        .or_else(|| part.account.shared.endpoint_url().map(str::to_owned))
+        .or_else(|| search.account.shared.endpoint_url().map(str::to_owned))
 }
 
-/// The default endpoint. It is derived from that of EC2, which the SDK knows for every partition.
-async fn of_region(part: &Part<'_>) -> Result<String, ResolveError> {
-    let shared = &part.account.shared;
+/// Derives the region's ECS endpoint from its EC2 endpoint. The SDK knows the EC2 endpoints of
+/// every AWS partition, such as China and `GovCloud`.
+async fn regional_endpoint(search: &RegionSearch<'_>) -> Result<String, ResolveError> {
+    let shared = &search.account.shared;
     let wrong = |cause: &dyn ToString| {
         let error = ResolveError::new(Kind::Internal, NAME, FIND);
         error.with("cause", &cause.to_string())
     };
     let params = Params::builder()
-        .region(part.region)
+        .region(search.region)
         .use_dual_stack(shared.use_dual_stack().unwrap_or_default())
         .use_fips(shared.use_fips().unwrap_or_default())
         .build()
@@ -195,7 +195,7 @@ async fn of_region(part: &Part<'_>) -> Result<String, ResolveError> {
     let found = found.map_err(|error| wrong(&error))?;
     let is_fips = shared.use_fips().unwrap_or_default();
     match found.url().split_once("://ec2") {
-        // In GovCloud, the plain endpoint of EC2 complies with FIPS, and that of ECS does not.
+        // Add the `-fips` suffix. In GovCloud, EC2's FIPS endpoint has no suffix, but ECS's does.
         Some((scheme, rest)) if is_fips && !rest.starts_with("-fips") => {
             Ok(format!("{scheme}://{SERVICE}-fips{rest}"))
         }

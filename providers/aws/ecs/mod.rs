@@ -1,9 +1,9 @@
-//! Tasks of ECS, found as in go-discover: in one or all clusters, by family, then by tag.
+//! Finds ECS tasks as go-discover does: in one or all clusters, by family, then by tag.
 //!
 //! API: <https://docs.aws.amazon.com/AmazonECS/latest/APIReference/Welcome.html>, version
 //! 2014-11-13, read 2026. `ListClusters` and `ListTasks` return a hundred ARNs per page, and
-//! `DescribeTasks` the details of up to a hundred tasks, including their tags. A cluster that
-//! cannot be read is reported by name as a [`crate::Gap`].
+//! `DescribeTasks` the details of up to a hundred tasks, including their tags. If a cluster cannot
+//! be read, the result is marked as incomplete with a [`crate::Gap`].
 
 mod api;
 mod tasks;
@@ -13,11 +13,11 @@ use serde_json::json;
 
 use crate::{Kind, ResolveError, Seen};
 
-use super::regions::Part;
+use super::regions::RegionSearch;
 use super::settings::Settings;
 use api::{Api, List};
 
-/// Maximum number of ARNs that one call returns, and the most tasks that one call describes.
+/// The API's limit on ARNs per page, and on tasks per `DescribeTasks` call.
 const BATCH: usize = 100;
 
 const CLUSTERS: &str = "ListClusters";
@@ -50,10 +50,10 @@ impl List for Tasks {
 }
 
 /// Adds the tasks of one region.
-pub(super) async fn read(part: Part<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let settings = part.settings;
-    let region = part.region;
-    let api = Api::open(&part).await?;
+pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let settings = search.settings;
+    let region = search.region;
+    let api = Api::open(&search).await?;
     if let Some(name) = &settings.cluster {
         return cluster(&api, name, settings, seen).await;
     }
@@ -97,7 +97,7 @@ async fn cluster(
     let arns = api.all::<Tasks>(TASKS, wanted).await?;
     for batch in arns.chunks(BATCH) {
         let input = json!({"cluster": name, "tasks": batch, "include": ["TAGS"]});
-        let described = api.ask(tasks::OPERATION, &input).await?;
+        let described = api.request(tasks::OPERATION, &input).await?;
         tasks::add(described, settings, seen)?;
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! Converts a response of `DescribeTasks` to instances.
 //!
 //! Tasks with their own network interface (mode `awsvpc`) have addresses. In the modes `bridge` and
-//! `host`, a task uses the interface of its host, which ECS does not name. Such tasks are left out,
-//! as in go-discover.
+//! `host`, a task shares its host's interface, and ECS does not report that address. Such tasks are
+//! left out, as in go-discover.
 
 use std::net::IpAddr;
 
@@ -117,7 +117,7 @@ pub(super) fn add(
     }
     for failure in described.failures {
         if failure.reason != ENDED {
-            let error = failure::shape(OPERATION, "does not describe a task that was listed");
+            let error = failure::malformed(OPERATION, "does not describe a task that was listed");
             let error = error.with("reason", &failure.reason);
             seen.gap(format!("task {}", failure.arn), error);
         }
@@ -127,10 +127,10 @@ pub(super) fn add(
 
 fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
     if task.arn.is_empty() {
-        return Err(failure::shape(OPERATION, "a task without `taskArn`"));
+        return Err(failure::malformed(OPERATION, "a task without `taskArn`"));
     }
     let addresses = addresses(&task, settings)?;
-    let why = unwanted(&task, settings, addresses.is_empty());
+    let why = exclusion_reason(&task, settings, addresses.is_empty());
     let mut instance = Instance::from_call(OPERATION).with_id(task.arn);
     let tags = task.tags.into_iter();
     instance.tags = tags.map(|tag| (tag.key, tag.value)).collect();
@@ -145,7 +145,7 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
 }
 
 /// Why a task is left out; `None` if it is not.
-fn unwanted(task: &Task, settings: &Settings, has_no_address: bool) -> Option<String> {
+fn exclusion_reason(task: &Task, settings: &Settings, has_no_address: bool) -> Option<String> {
     let (key, value) = (&settings.tag_key, &settings.tag_value);
     let is_wanted = |tag: &Tag| tag.key == *key && tag.value == *value;
     if !task.tags.iter().any(is_wanted) {
@@ -182,7 +182,7 @@ fn addresses(task: &Task, settings: &Settings) -> Result<Vec<Address>, ResolveEr
     let mut found: Vec<Address> = Vec::new();
     for (attachment, text) in of_attachments.chain(of_containers) {
         let ip: IpAddr = text.parse().map_err(|_not_an_address| {
-            failure::shape(OPERATION, "an invalid IP address")
+            failure::malformed(OPERATION, "an invalid IP address")
                 .with("task", &task.arn)
                 .with("address", text)
         })?;

@@ -29,7 +29,7 @@ fn signed(asked: &Asked) -> SystemTime {
     day + Duration::from_secs(seconds)
 }
 
-/// A cloud with this time, which answers signatures of another time with an error code.
+/// A simulated cloud with the given clock. It rejects requests whose signature time is skewed.
 fn at(now: SystemTime, code: &'static str) -> Cloud {
     Cloud::new(move |asked| {
         let signed = signed(asked);

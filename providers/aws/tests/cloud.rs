@@ -93,7 +93,7 @@ impl Asked {
 type Script = dyn Fn(&Asked) -> Play + Send + Sync;
 
 /// A bad reply to every request, and the kind of error that it must become.
-pub(super) type BadDay = (fn() -> Play, Kind);
+pub(super) type FailureCase = (fn() -> Play, Kind);
 
 /// The cloud.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::cloud::{Asked, BadDay, Cloud, Play, good, refusal};
+use super::cloud::{Asked, Cloud, FailureCase, Play, good, refusal};
 use super::shown;
 use crate::{Answer, Fate, Kind, Retry};
 
@@ -96,7 +96,7 @@ async fn a_request_is_signed_as_amazon_checks_it() {
     let asked = cloud.asked();
     assert_eq!(asked[2].header("x-amz-date"), "20260101T000000Z");
     assert_eq!(asked[2].header("x-amz-security-token"), "token");
-    // Another program computed this signature by Amazon's documentation.
+    // The expected signature was computed independently, following Amazon's documentation.
     let body = r#"{"cluster":"blue","desiredStatus":"RUNNING","maxResults":100}"#;
     assert_eq!(asked[0].body, body);
     assert_eq!(asked[0].header("authorization"), GOLDEN);
@@ -200,7 +200,7 @@ fn one_bad(bad: impl Fn() -> Play + Send + Sync + 'static) -> Cloud {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_cannot_be_read_is_a_gap_with_its_name() {
-    let rows: [BadDay; 5] = [
+    let rows: [FailureCase; 5] = [
         (|| refusal(400, "AccessDeniedException"), Kind::Denied),
         (|| refusal(400, "ThrottlingException"), Kind::Throttled),
         (|| refusal(500, "ServerException"), Kind::Unavailable),

@@ -25,7 +25,7 @@ const ROLE: &str = concat!(
     r#""Expiration":"2099-01-01T00:00:00Z"}"#,
 );
 
-/// Returns a text to requests with this token; with `None`, to requests without one.
+/// Responds only to requests that carry the given token or, with `None`, no token.
 fn told(token: Option<&'static str>, text: &'static str) -> MethodRouter {
     get(async move |headers: HeaderMap| {
         let shown = headers.get("x-aws-ec2-metadata-token");

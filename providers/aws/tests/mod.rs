@@ -1,16 +1,16 @@
 //! The provider against a simulated EC2 API: requests, results and errors.
 
-mod bad_days;
 mod clocks;
 mod cloud;
+mod connection;
 #[path = "../../../tests/support/ec2.rs"]
 mod ec2;
 mod ecs;
+mod failures;
 mod instance;
 mod process;
 mod regions;
 mod role;
-mod way;
 
 use std::collections::BTreeMap;
 
@@ -26,15 +26,15 @@ const VARIABLES: [(&str, &str); 3] = [
     ("AWS_REGION", "eu-west-1"),
 ];
 
-/// An [`Io`] for loopback, with a clock that jumps over pauses.
-fn doors<'a>(variables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Io {
+/// An [`Io`] for loopback, with a clock that skips delays.
+fn io_with<'a>(variables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Io {
     Io::new(Environment::fixed(variables), FakeDns::default())
         .with_http(RealHttp::default())
         .with_clock(FakeClock::default())
 }
 
 fn io() -> Io {
-    doors(VARIABLES)
+    io_with(VARIABLES)
 }
 
 fn query(ec2: &StandIn, more: &str) -> Query {
@@ -104,7 +104,7 @@ async fn a_variable_names_the_endpoint() {
     variables.push(("AWS_ENDPOINT_URL_EC2", &endpoint));
     let query = Query::parse("provider=aws tag_key=role tag_value=server").unwrap();
     assert_eq!(
-        shown(&resolve(&query, &doors(variables)).await.unwrap()),
+        shown(&resolve(&query, &io_with(variables)).await.unwrap()),
         THREE
     );
 }

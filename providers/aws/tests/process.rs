@@ -26,7 +26,7 @@ async fn child_asks() {
     }
 }
 
-/// Like [`child`], with a clock that jumps over pauses while nothing else happens.
+/// Like [`child`], but in virtual time, so that timeouts expire without waiting.
 #[tokio::test(start_paused = true)]
 #[ignore = "other tests run it in a process of its own"]
 async fn child_without_patience() {

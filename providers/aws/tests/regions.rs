@@ -1,6 +1,6 @@
 //! Several regions at the same time, and the origin of the default region.
 
-use super::cloud::{Asked, BadDay, Cloud, Play, good, refusal};
+use super::cloud::{Asked, Cloud, FailureCase, Play, good, refusal};
 use super::shown;
 use crate::{Kind, Retry};
 
@@ -59,7 +59,7 @@ async fn every_region_is_asked_at_its_own_endpoint() {
 
 #[tokio::test(start_paused = true)]
 async fn a_region_that_cannot_be_read_is_a_gap_with_its_name() {
-    let rows: [BadDay; 6] = [
+    let rows: [FailureCase; 6] = [
         (|| denied("UnauthorizedOperation"), Kind::Denied),
         (|| denied("AuthFailure"), Kind::Credentials),
         (|| denied("RequestLimitExceeded"), Kind::Throttled),
@@ -89,7 +89,7 @@ async fn all_regions_that_cannot_be_read_are_an_error() {
 
 #[tokio::test(start_paused = true)]
 async fn what_was_read_of_a_region_before_it_failed_is_true_if_it_is_the_apis() {
-    let rows: [BadDay; 2] = [
+    let rows: [FailureCase; 2] = [
         (|| denied("UnauthorizedOperation"), Kind::Denied),
         (|| good("nonsense"), Kind::Answer),
     ];

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::cloud::{Asked, BadDay, Cloud, Play, good};
+use super::cloud::{Asked, Cloud, FailureCase, Play, good};
 use super::shown;
 use crate::{Kind, Retry};
 
@@ -100,7 +100,7 @@ async fn a_role_that_may_not_be_assumed_is_named_with_the_vendors_words() {
 
 #[tokio::test(start_paused = true)]
 async fn what_sts_says_or_does_not_say_has_its_own_kind() {
-    let rows: [BadDay; 6] = [
+    let rows: [FailureCase; 6] = [
         (|| Play::Hang, Kind::Timeout),
         (|| Play::Refuse, Kind::Unavailable),
         (|| Play::Say(503, String::new()), Kind::Unavailable),

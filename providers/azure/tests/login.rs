@@ -181,7 +181,7 @@ async fn half_of_a_login_is_passed_over_as_in_go_discover() {
 const ARC_KEY: &str = "/var/opt/azcmagent/tokens/1.key";
 const ARC: &str = "api-version=2020-06-01&resource=https%3A%2F%2Fmanagement.azure.com%2F";
 
-/// The first reply of Arc, which names a file.
+/// Azure Arc's authentication challenge, which names a key file.
 fn challenge(file: &str) -> Take {
     Take::get(&format!("/msi/token?{ARC}"))
         .header("metadata", "true")

@@ -1,6 +1,6 @@
 //! The provider against recorded replies: requests and results.
 
-mod bad_days;
+mod failures;
 mod login;
 mod sets;
 

@@ -1,7 +1,7 @@
 //! The provider against recorded replies and a simulated metadata server.
 
-mod bad_days;
 mod credentials;
+mod failures;
 mod groups;
 mod projects;
 mod zones;
