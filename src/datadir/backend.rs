@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use std::fmt;
 use std::fs::File;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::disk::failed;
 use super::{DataDirError, disk};
-use crate::host::Store;
+use crate::host::{Store, lock};
 
 /// The storage backend of a data directory.
 pub(super) enum Backend {
@@ -80,9 +80,4 @@ impl fmt::Debug for Backend {
             Self::Memory(_) => f.write_str("memory"),
         }
     }
-}
-
-/// Ignores poisoning, because a panic cannot leave the guarded data half updated.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

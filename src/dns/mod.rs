@@ -27,8 +27,6 @@ mod zone;
 pub use catalog::{Catalog, Found};
 pub use ports::{DnsError, Ports};
 
-use tokio::task::JoinError;
-
 /// Maximum size of a query, in bytes. A name has at most 255 bytes and EDNS options are short, so
 /// real queries are much smaller.
 const QUERY_BYTES_MAX: usize = 4_096;
@@ -38,13 +36,4 @@ const QUERY_BYTES_MAX: usize = 4_096;
 enum Transport {
     Udp,
     Tcp,
-}
-
-/// Propagates the panic of a DNS task, so that the agent exits instead of running half broken.
-fn propagate_panic(ended: Result<(), JoinError>) {
-    if let Err(error) = ended
-        && let Ok(panic) = error.try_into_panic()
-    {
-        std::panic::resume_unwind(panic);
-    }
 }

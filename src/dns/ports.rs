@@ -12,9 +12,9 @@ use tokio::task::JoinSet;
 use super::datagrams::Datagrams;
 use super::responder::Responder;
 use super::zone::Zone;
-use super::{Catalog, propagate_panic, tcp, udp};
+use super::{Catalog, tcp, udp};
 use crate::config::DnsConfig;
-use crate::host::why_not_bound;
+use crate::host::{propagate_panic, why_not_bound};
 use crate::types::Datacenter;
 
 /// Maximum number of retries when the configured port is 0. TCP and UDP need the same port number,
@@ -136,7 +136,7 @@ impl Ports {
             serving.spawn(tcp::serve(tcp, Arc::clone(&responder)));
         }
         tokio::select! {
-            Some(ended) = serving.join_next() => propagate_panic(ended),
+            Some(ended) = serving.join_next() => propagate_panic(ended).unwrap_or_default(),
             () = reloading => {}
             () = stop => {}
         }

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::responder::Responder;
-use super::{QUERY_BYTES_MAX, Transport, propagate_panic};
-use crate::host::{Refused, descriptor_share};
+use super::{QUERY_BYTES_MAX, Transport};
+use crate::host::{Refused, descriptor_share, propagate_panic};
 
 /// Maximum number of open TCP connections. Excess connections are closed. This is estimated to be
 /// enough, since resolvers mostly use UDP. The limit is also capped at 1/12 of the process's file

@@ -15,8 +15,8 @@ use tracing::{debug, warn};
 
 use super::datagrams::{Datagrams, ReplyPath};
 use super::responder::Responder;
-use super::{QUERY_BYTES_MAX, Transport, propagate_panic, request};
-use crate::host::Refused;
+use super::{QUERY_BYTES_MAX, Transport, request};
+use crate::host::{Refused, propagate_panic};
 
 /// Maximum number of queries that may wait on a cluster server or an upstream DNS server. Further
 /// queries get SERVFAIL, so that the client retries elsewhere.

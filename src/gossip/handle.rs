@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -26,7 +26,7 @@ use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
 use super::wire::{Encryption, is_reachable};
-use crate::host::Host;
+use crate::host::{Host, lock};
 use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 
 /// Maximum number of addresses that one join tries concurrently.
@@ -288,11 +288,7 @@ impl Gossip {
     pub async fn stop(&self) {
         self.tasks.stop.send_replace(true);
         let running = {
-            let mut running = self
-                .tasks
-                .running
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut running = lock(&self.tasks.running);
             std::mem::take(&mut *running)
         };
         for task in running {

@@ -9,6 +9,7 @@
 mod bind_error;
 mod descriptors;
 mod log_limit;
+mod panics;
 mod real;
 mod regular;
 mod store;
@@ -24,6 +25,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub use bind_error::why_not_bound;
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};
+pub(crate) use panics::{lock, propagate_panic};
 pub use real::Real;
 pub use regular::open_regular;
 pub use store::{Storage, Store};

@@ -5,7 +5,7 @@
 //! are evicted.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::node::{Consistency, Found, Node, NodeError, Read};
+use crate::host::lock;
 use crate::state::Query;
 
 /// Maximum number of entries. When the cache is full, new queries bypass it.
@@ -59,7 +60,7 @@ impl Cache {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Entry>> {
         // Poisoning can be ignored: entries are inserted and removed whole, so a panic cannot leave
         // the map inconsistent.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.entries)
     }
 
     /// Returns the cached result, or queries the servers on a miss.

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -21,14 +21,14 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::endpoint::Context;
 use super::listener::{Connection, Listener, Origin};
 use super::node::Node;
-use crate::host::{Refused, Stream, descriptor_share};
+use crate::host::{Refused, Stream, descriptor_share, lock, propagate_panic};
 use crate::tls::Tls;
 
 /// Maximum number of open connections; any more are closed. If a third of the file descriptor limit
@@ -248,16 +248,6 @@ impl Api {
     }
 }
 
-/// Propagates a connection task's panic. This stops the agent, which is safer than running on in an
-/// inconsistent state.
-fn propagate_panic(ended: Result<(), JoinError>) {
-    if let Err(error) = ended
-        && let Ok(panic) = error.try_into_panic()
-    {
-        std::panic::resume_unwind(panic);
-    }
-}
-
 /// Counts the connections of each client address.
 #[derive(Debug, Default)]
 struct Clients {
@@ -266,7 +256,7 @@ struct Clients {
 
 impl Clients {
     fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.counts)
     }
 
     /// Acquires a permit for one connection from `client`. Returns `None` if the client already has

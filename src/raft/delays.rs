@@ -6,11 +6,12 @@
 //! therefore survives a leader change, and starts over when a server restarts.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::host::lock;
 use crate::state::Changes;
 
 /// Maximum time for which a key cannot be locked after its lock holder's session ends. A session
@@ -30,7 +31,7 @@ impl LockDelays {
         }
         let now = Instant::now();
         // A panic cannot leave the map inconsistent, so a poisoned lock is safe to use.
-        let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut until = lock(&self.until);
         until.retain(|_, until| *until > now);
         for (key, delay) in &changes.lock_delays {
             let end = now + (*delay).min(DELAY_MAX);
@@ -40,7 +41,7 @@ impl LockDelays {
 
     /// Whether the key's lock delay is still in effect.
     pub(super) fn is_active(&self, key: &str) -> bool {
-        let until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = lock(&self.until);
         until.get(key).is_some_and(|until| *until > Instant::now())
     }
 }

@@ -9,10 +9,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
+use crate::host::lock;
 use crate::state::{Changes, Interest, Topic};
 
 type Waiters = HashMap<u64, Arc<Notify>>;
@@ -65,7 +66,7 @@ impl Drop for Watch {
 impl Watchers {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         // Each update leaves the maps consistent, so a poisoned lock is safe to use.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.waiting)
     }
 
     /// Registers a watch for changes published after this call.

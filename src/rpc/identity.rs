@@ -6,13 +6,13 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::host::{LogLimiter, Refusal};
+use crate::host::{LogLimiter, Refusal, lock};
 use crate::tls::Tls;
 use crate::types::{ClusterId, Datacenter, NodeId, NodeName, Reason};
 
@@ -213,7 +213,7 @@ impl Identity {
             reason: Reason::ClusterConflict.code(),
             error: &conflict,
         };
-        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = lock(&self.log);
         refusal.log(&mut log, remote.party.node_id, Instant::now());
         conflict
     }

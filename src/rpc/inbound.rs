@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
 
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
-use super::listener::{Shared, propagate_panic};
+use super::listener::Shared;
 use super::outbox::{Outbox, let_others_queue};
 use super::{Caller, Refusal, Remote, Service};
-use crate::host::Stream;
+use crate::host::{Stream, propagate_panic};
 
 /// Maximum length of a [`Refusal`] reason on the wire, in bytes. Longer reasons are truncated.
 const REASON_BYTES_MAX: usize = 4 << 10;

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
 use super::{HelloError, Identity, Limits, Remote, RpcError, Service, hello};
-use crate::host::{self, Host, Refused, Stream};
+use crate::host::{self, Host, Refused, Stream, propagate_panic};
 use crate::tls::{self, Accepted, Fault, TLS_FIRST_BYTE};
 
 /// Backoff after a failed accept, which usually means that file descriptors ran out. It avoids a
@@ -238,15 +238,5 @@ impl<S: Service> Shared<S> {
             may_be_server: tls.lets_plain_be_server(),
         };
         Ok((first, accepted))
-    }
-}
-
-/// Returns a finished task's output, or `None` if the task was aborted. If the task panicked,
-/// resumes that panic.
-pub(super) fn propagate_panic<T>(ended: Result<T, JoinError>) -> Option<T> {
-    match ended.map_err(JoinError::try_into_panic) {
-        Ok(given) => Some(given),
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        Err(Err(_aborted)) => None,
     }
 }

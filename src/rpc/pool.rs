@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::outbound::{Connection, Dialler, Outgoing};
 use super::{Identity, Limits, Outcome, RpcError};
-use crate::host::{Host, Real};
+use crate::host::{Host, Real, lock};
 
 /// The connections to other agents. Clones share the connections, which close when the last clone
 /// is dropped.
@@ -184,9 +184,7 @@ impl Pool {
 impl Shared {
     /// Locks the connection table. Hold the guard only for a lookup, never across an await.
     fn connections(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Connection>> {
-        self.connections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.connections)
     }
 }
 

@@ -27,7 +27,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use rand::RngExt as _;
@@ -44,6 +44,8 @@ pub use run::hand_over;
 pub use sync::Catalogue;
 use sync::Progress;
 use table::{Moment, Table};
+
+use crate::host::lock;
 pub use table::{Origin, Rules};
 
 /// The services and checks of this agent. Clones share the same data.
@@ -204,9 +206,4 @@ impl Services {
         self.0.changes.send_replace(());
         done
     }
-}
-
-/// Ignores poisoning, because a panic cannot leave the table half updated.
-fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
-    table.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,7 +5,7 @@
 //! no client is connected, events below the configured log level are disabled and cost nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::SystemTime;
 
 use tokio::sync::mpsc;
@@ -18,6 +18,7 @@ use tracing_subscriber::{Layer, reload};
 use super::layer::line_of;
 use super::line::Line;
 use super::{Format, Level, targets_for};
+use crate::host::lock;
 
 /// Maximum number of log lines buffered per client of `/v1/agent/monitor`, as in Consul.
 const QUEUE: usize = 512;
@@ -106,10 +107,6 @@ impl Drop for Monitor {
         lock(&READERS).retain(|reader| !reader.lines.is_closed());
         update_filter();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn update_filter() {

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use tracing::Metadata;
 use tracing_subscriber::fmt::MakeWriter;
@@ -10,6 +10,7 @@ use tracing_subscriber::fmt::MakeWriter;
 use super::Level;
 use super::file::{LogFile, Rotation};
 use super::syslog::{Facility, Syslog};
+use crate::host::lock;
 
 /// Log destinations in addition to standard output.
 #[derive(Debug, Default)]
@@ -83,11 +84,11 @@ impl Write for LineWriter<'_> {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         let printed = io::stdout().write_all(buf);
         if let Some(file) = &self.outputs.file {
-            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut file = lock(file);
             drop(file.write_line(buf));
         }
         if let Some(syslog) = &self.outputs.syslog {
-            let mut syslog = syslog.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut syslog = lock(syslog);
             syslog.send(self.level, buf);
         }
         printed.map(|()| buf.len())

@@ -3,8 +3,10 @@
 //! Each metric keeps a running total since startup. As in Consul, it also keeps statistics for
 //! ten-second intervals. Recording a sample does not allocate, and there is no background task.
 
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+
+use crate::host::lock;
 
 /// The length of an aggregation interval.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
@@ -107,7 +109,7 @@ impl Series {
 
     fn lock(&self) -> MutexGuard<'_, Values> {
         let interval = interval_now();
-        let mut values = self.values.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut values = lock(&self.values);
         values.advance(interval);
         values
     }

@@ -1,13 +1,13 @@
 //! Logs and remembers recent TLS failures. The agent uses them to explain why it is not ready.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::Fault;
-use crate::host::{LogLimiter, Refusal};
+use crate::host::{LogLimiter, Refusal, lock};
 use crate::types::Reason;
 
 /// Maximum number of TLS failures to remember. The oldest is dropped first.
@@ -92,10 +92,4 @@ fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
         one.addr == addr
     };
     one.is_caller == is_caller && is_same_peer
-}
-
-/// Locks a mutex, ignoring poisoning. Hold the guard only for a lookup or an update, never across
-/// an await.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -10,11 +10,11 @@ use futures_util::future::BoxFuture;
 use tracing::info;
 
 use super::node::AgentNode;
-use crate::agent::common::lock;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::route::local::Local;
 use crate::agent::running::Parts;
 use crate::dns::{Catalog, Found, Ports};
+use crate::host::lock;
 use crate::http::{Consistency, Node as _, Read};
 use crate::state::{Answer, Query, State};
 

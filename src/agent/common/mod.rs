@@ -5,7 +5,6 @@ pub(crate) mod members;
 pub(crate) mod tasks;
 
 use std::error::Error;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -33,12 +32,6 @@ pub(crate) fn join_with(items: impl Iterator<Item = impl ToString>, separator: &
 /// A duration in whole milliseconds, capped at `u64::MAX`.
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Locks a mutex, ignoring poisoning. This is safe because no critical section can leave its data
-/// half updated.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Stores a value, and wakes the receivers only if it differs from the last one.

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::debug;
 
-use crate::agent::common::lock;
 use crate::agent::why::Why;
+use crate::host::lock;
 
 /// Delay before resending a message after the manager's socket was full. A busy manager resumes
 /// reading within a second, and a longer delay would hold up the agent's start.

@@ -11,8 +11,8 @@ use rand::RngExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::agent::common::lock;
 use crate::gossip::Gossip;
+use crate::host::lock;
 use crate::peers::{Probe, Question, Table};
 use crate::rpc::Pool;
 use crate::state::RemovalEntry;

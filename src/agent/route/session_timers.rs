@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
-use crate::agent::common::lock;
+use crate::host::lock;
 use crate::raft::Raft;
 use crate::raft::view::{RaftView, until};
 use crate::state::{Answer, Command, Query, SessionsOf};

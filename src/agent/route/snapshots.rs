@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
-use crate::agent::common::lock;
+use crate::host::lock;
 use crate::http::NodeError;
 
 /// Size of one snapshot chunk in bytes. It matches the send buffer limit of an RPC connection, so

@@ -18,13 +18,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use crate::agent::common::lock;
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
 use crate::types::{Reason, Stage};
 use crate::why::{Listing, Report, Said, Source, decide};
 use facts::Gatherer;
+
+use crate::host::lock;
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
 

@@ -5,7 +5,7 @@
 //! change is valid for all of them. Only then does it apply the change. This keeps a key from
 //! becoming primary while a live member lacks that key.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
@@ -15,7 +15,7 @@ use super::Driver;
 use super::exchange::request;
 use crate::gossip::keys::{KeyChange, Keys};
 use crate::gossip::wire::{KeyringRequest, KeyringResponse, Message};
-use crate::host::Storage;
+use crate::host::{Storage, lock};
 use crate::types::{Announcement, MemberStatus};
 
 /// Maximum number of members contacted concurrently. At 20 ms per disk write, updating 1,000
@@ -106,10 +106,7 @@ pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> Key
     let storage = driver.host.store().map_or(Storage::Nowhere, Storage::Store);
     let driver = Arc::clone(driver);
     let work = move || {
-        let mut keyring = driver
-            .keyring
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut keyring = lock(&driver.keyring);
         let generation = driver.step(|machine, _| machine.own().generation);
         let keys = current(&driver)?;
         if let Some((change, version)) = request
@@ -129,10 +126,7 @@ pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> Key
 
 /// Applies the keys of a reloaded configuration. May block on the disk.
 pub(crate) fn configure(driver: &Driver, keys: Keys) -> Result<(), String> {
-    let mut keyring = driver
-        .keyring
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut keyring = lock(&driver.keyring);
     if let Some(keys) = keyring.configure(Some(keys))?
         && keys != current(driver)?
     {

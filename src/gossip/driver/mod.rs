@@ -11,7 +11,7 @@ mod serve;
 mod slots;
 mod streams;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ use super::conflict_log::SeenConflict;
 use super::keyring::Keyring;
 use super::machine::{Effects, Machine};
 use super::table::{Table, by_name};
-use crate::host::{Datagrams, Host};
+use crate::host::{Datagrams, Host, lock};
 use crate::types::Member;
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
@@ -77,7 +77,7 @@ impl Driver {
     /// Calls `step` with the gossip state machine locked. Then performs the I/O that the state
     /// machine requested, such as sending datagrams.
     pub(crate) fn step<T>(&self, step: impl FnOnce(&mut Machine, Instant) -> T) -> T {
-        let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut machine = lock(&self.machine);
         let before = machine.next_wake();
         let result = step(&mut machine, Instant::now());
         let effects = machine.take_effects();

@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
+
+use crate::host::lock;
 
 /// Maximum number of connections served concurrently.
 const SERVED_MAX: usize = 64;
@@ -72,7 +74,7 @@ impl Slots {
     }
 
     fn silent(&self) -> MutexGuard<'_, BTreeMap<u64, Option<AbortHandle>>> {
-        self.silent.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.silent)
     }
 }
 

@@ -14,7 +14,7 @@ pub(super) mod rules;
 mod tests;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use foca::State;
@@ -25,6 +25,7 @@ use super::call::{Call, FollowUps};
 use super::conflict::Conflict;
 use super::identity::Identity;
 use super::wire::{Intent, IntentKind, Record};
+use crate::host::lock;
 use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
 pub(crate) use list::{List, by_name};
@@ -68,7 +69,7 @@ impl SharedTable {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Passes incoming raft messages to openraft and encodes its responses.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
@@ -13,7 +13,7 @@ use super::super::snapshot;
 use super::super::type_config::{Snapshot, TypeConfig};
 use super::assembly::{Assembly, Progress};
 use super::message::{Envelope, Piece, Reply, Request, decode, encode};
-use crate::host::Storage;
+use crate::host::{Storage, lock};
 use crate::types::RaftId;
 
 /// Handles the incoming messages of one raft node.
@@ -50,10 +50,7 @@ impl Inbox {
 
     /// When this node last heard from a leader, if it has since starting.
     pub(in crate::raft) fn last_contact(&self) -> Option<Instant> {
-        *self
-            .last_contact
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.last_contact)
     }
 
     /// Returns the earliest time at which this node may vote. A restarted node must wait, because a
@@ -170,13 +167,10 @@ impl Inbox {
 
     fn assembly(&self) -> MutexGuard<'_, Assembly> {
         // A panic leaves the snapshot buffer empty or intact, so a poisoned lock is safe to use.
-        self.assembly.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.assembly)
     }
 
     fn heard_leader(&self) {
-        *self
-            .last_contact
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *lock(&self.last_contact) = Some(Instant::now());
     }
 }

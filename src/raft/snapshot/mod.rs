@@ -15,12 +15,12 @@ mod tests;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
 
 use super::type_config::{LogId, Snapshot, SnapshotMeta};
-use crate::host::{Storage, Store};
+use crate::host::{Storage, Store, lock};
 use crate::state::State;
 use crate::types::remedy;
 
@@ -181,7 +181,7 @@ impl SnapshotStore {
     /// `Io` or `Encode`; existing snapshots are untouched.
     pub(super) fn save(&self, meta: SnapshotMeta, state: State) -> Result<(), SnapshotError> {
         // The lock guards no data, so poisoning can be ignored.
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = lock(&self.writing);
         let have = self
             .current()
             .and_then(|snapshot| snapshot.meta.last_log_id);

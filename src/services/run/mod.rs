@@ -27,6 +27,7 @@ use tracing::{debug, info, warn};
 
 use super::{Catalogue, Services};
 use crate::definition::{CheckDefinition, Probe};
+use crate::host::propagate_panic;
 use crate::types::Health;
 pub use handler::hand_over;
 pub(super) use tls::Connector;
@@ -118,11 +119,7 @@ pub(super) async fn supervise(services: Services, catalogue: Arc<dyn Catalogue>)
                 }
             }
             Some(ended) = tasks.join_next() => {
-                if let Err(error) = ended
-                    && let Ok(panic) = error.try_into_panic()
-                {
-                    std::panic::resume_unwind(panic);
-                }
+                propagate_panic(ended);
             }
         }
     }

@@ -15,11 +15,13 @@ use quorate_providers::{
 };
 use tokio::time::timeout;
 
-use crate::agent::common::{chain, lock};
+use crate::agent::common::chain;
 use crate::join::Cost;
 use crate::types::Address;
 use crate::why::Gap;
 use rate_limit::RateLimiter;
+
+use crate::host::lock;
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;

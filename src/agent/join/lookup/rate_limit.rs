@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_providers::{Answer, Kind, Query, ResolveError, Retry};
 use tokio::time::Instant;
 
-use crate::agent::common::lock;
+use crate::host::lock;
 
 /// Each provider's minimum interval between API requests assumes a cluster of this many agents.
 /// With twice as many agents, the interval doubles.

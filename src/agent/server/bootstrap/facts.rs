@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{BootstrapDriver, LedgerStore};
-use crate::agent::common::lock;
 use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server, View};
+use crate::host::lock;
 use crate::peers::FRESH;
 use crate::types::{Member, RaftId, ServerRole};
 
