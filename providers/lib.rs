@@ -153,6 +153,7 @@ use rest::element;
 pub use rest::{Call, Judge, Pages, Rest, escape, judge_status};
 pub use secret::Secret;
 pub use text::{TextError, decode_text};
+pub use time::parse_duration;
 
 /// The providers of this build, sorted by name.
 pub const PROVIDERS: &[&dyn Provider] = &[

@@ -21,31 +21,80 @@ pub(crate) fn rfc3339(time: SystemTime) -> String {
     format!("{year}-{month:02}-{day}T{clock}Z")
 }
 
-/// Parses a duration such as `5s` or `1m30s`. The error message is printed after the key's name.
+/// Each unit of a duration with its length in nanoseconds.
+const UNITS: &[(&str, u128)] = &[
+    ("ns", 1),
+    ("us", 1_000),
+    ("µs", 1_000),
+    ("μs", 1_000),
+    ("ms", 1_000_000),
+    ("s", 1_000_000_000),
+    ("m", 60_000_000_000),
+    ("h", 3_600_000_000_000),
+];
+
+/// Maximum number of digits on each side of the decimal point. Enough for any duration, and few
+/// enough that the arithmetic cannot overflow.
+const DIGITS_MAX: usize = 20;
+
+/// Parses a duration in the format of Go's `time.ParseDuration`, such as `5s` or `1h30m`. Only `0`
+/// needs no unit. Negative durations are errors.
+///
+/// # Errors
+/// A message that says what is wrong, and how to write a duration.
+pub fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let text = text.strip_prefix('+').unwrap_or(text);
+    if text == "0" {
+        return Ok(Duration::ZERO);
+    }
+    if text.is_empty() {
+        return Err("is empty; write a number and a unit, such as 30s or 1h30m");
+    }
+    if text.starts_with('-') {
+        return Err("must not be negative");
+    }
+    let mut rest = text;
+    let mut nanos = 0_u128;
+    while !rest.is_empty() {
+        let (part, after) = parse_part(rest)?;
+        nanos = nanos.saturating_add(part);
+        rest = after;
+    }
+    let nanos = u64::try_from(nanos).map_err(|_too_long| "is longer than 584 years")?;
+    Ok(Duration::from_nanos(nanos))
+}
+
+/// Parses one number with its unit. Returns the nanoseconds and the rest of the text.
+fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
+    const SHAPE: &str = "write numbers with units (ns, us, ms, s, m, h), such as 30s or 1h30m";
+    let number_len = text.find(|c: char| !c.is_ascii_digit() && c != '.');
+    let (number, rest) = text
+        .split_at_checked(number_len.unwrap_or(text.len()))
+        .ok_or(SHAPE)?;
+    let unit_len = rest.find(|c: char| c.is_ascii_digit() || c == '.');
+    let (unit, rest) = rest
+        .split_at_checked(unit_len.unwrap_or(rest.len()))
+        .ok_or(SHAPE)?;
+    if unit.is_empty() {
+        return Err("has no unit; write one, such as 30s or 1h30m");
+    }
+    let scale = UNITS.iter().find(|(name, _)| *name == unit);
+    let (_, scale) = scale.ok_or(SHAPE)?;
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let is_empty = whole.is_empty() && fraction.is_empty();
+    if is_empty || fraction.contains('.') || whole.len().max(fraction.len()) > DIGITS_MAX {
+        return Err(SHAPE);
+    }
+    let whole: u128 = format!("0{whole}").parse().map_err(|_no_number| SHAPE)?;
+    let part: u128 = format!("0{fraction}").parse().map_err(|_no_number| SHAPE)?;
+    let places = fraction.chars().fold(1_u128, |places, _| places * 10);
+    Ok((whole * scale + part * scale / places, rest))
+}
+
+/// Parses the value of a timeout key. The error message is printed after the key's name.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let read = || {
-        let mut seconds = 0.0;
-        let mut rest = text;
-        while !rest.is_empty() {
-            let is_digit = |c: char| c.is_ascii_digit() || c == '.';
-            let unit_at = rest.find(|c| !is_digit(c))?;
-            let (number, after) = rest.split_at_checked(unit_at)?;
-            let next_at = after.find(is_digit).unwrap_or(after.len());
-            let (unit, after) = after.split_at_checked(next_at)?;
-            let scale = match unit {
-                "ms" => 0.001,
-                "s" => 1.0,
-                "m" => 60.0,
-                "h" => 3_600.0,
-                _ => return None,
-            };
-            seconds += number.parse::<f64>().ok()? * scale;
-            rest = after;
-        }
-        Duration::try_from_secs_f64(seconds).ok()
-    };
-    let found = read().filter(|time| !time.is_zero());
-    found.ok_or_else(|| format!("is a time above zero such as `5s` or `1m30s`, not `{text}`"))
+    let found = parse_duration(text).ok().filter(|time| !time.is_zero());
+    found.ok_or_else(|| format!("must be a positive duration such as `5s`, not `{text}`"))
 }
 
 #[cfg(test)]

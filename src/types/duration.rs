@@ -1,78 +1,10 @@
 //! Reads and writes durations the way Consul's clients write them.
 //!
-//! The grammar is the one documented for Go's `time.ParseDuration`: an optional sign, then one or
-//! more decimal numbers, each with a unit. A bare number other than `0` has no unit and is refused.
+//! The parser is in the providers crate, because provider keys take durations too.
 
 use std::time::Duration;
 
-/// Each unit of a duration with its length in nanoseconds, smallest first.
-const UNITS: &[(&str, u128)] = &[
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("μs", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-];
-
-/// Maximum number of digits on each side of the decimal point. Enough for any duration, and few
-/// enough that the arithmetic cannot overflow.
-const DIGITS_MAX: usize = 20;
-
-/// Parses a duration. `0` needs no unit, and negative durations are errors.
-///
-/// # Errors
-/// A message that says what is wrong, and how to write a duration.
-pub fn parse_unsigned(text: &str) -> Result<Duration, &'static str> {
-    let text = text.strip_prefix('+').unwrap_or(text);
-    if text == "0" {
-        return Ok(Duration::ZERO);
-    }
-    if text.is_empty() {
-        return Err("is empty; write a number and a unit, such as 30s or 1h30m");
-    }
-    if text.starts_with('-') {
-        return Err("must not be negative");
-    }
-    let mut rest = text;
-    let mut nanos = 0_u128;
-    while !rest.is_empty() {
-        let (part, after) = parse_part(rest)?;
-        nanos = nanos.saturating_add(part);
-        rest = after;
-    }
-    let nanos = u64::try_from(nanos).map_err(|_too_long| "is longer than 584 years")?;
-    Ok(Duration::from_nanos(nanos))
-}
-
-/// Parses one number with its unit. Returns the nanoseconds and the rest of the text.
-fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
-    const SHAPE: &str = "write numbers with units (ns, us, ms, s, m, h), such as 30s or 1h30m";
-    let number_len = text.find(|c: char| !c.is_ascii_digit() && c != '.');
-    let (number, rest) = text
-        .split_at_checked(number_len.unwrap_or(text.len()))
-        .ok_or(SHAPE)?;
-    let unit_len = rest.find(|c: char| c.is_ascii_digit() || c == '.');
-    let (unit, rest) = rest
-        .split_at_checked(unit_len.unwrap_or(rest.len()))
-        .ok_or(SHAPE)?;
-    if unit.is_empty() {
-        return Err("has no unit; write one, such as 30s or 1h30m");
-    }
-    let scale = UNITS.iter().find(|(name, _)| *name == unit);
-    let (_, scale) = scale.ok_or(SHAPE)?;
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let is_empty = whole.is_empty() && fraction.is_empty();
-    if is_empty || fraction.contains('.') || whole.len().max(fraction.len()) > DIGITS_MAX {
-        return Err(SHAPE);
-    }
-    let whole: u128 = format!("0{whole}").parse().map_err(|_no_number| SHAPE)?;
-    let part: u128 = format!("0{fraction}").parse().map_err(|_no_number| SHAPE)?;
-    let places = fraction.chars().fold(1_u128, |places, _| places * 10);
-    Ok((whole * scale + part * scale / places, rest))
-}
+pub use quorate_providers::parse_duration as parse_unsigned;
 
 /// Parses a duration from an API request, treating negative values as zero; `None` if it is
 /// invalid.
@@ -117,9 +49,17 @@ pub(crate) fn format(time: Duration) -> String {
 /// Formats a duration in the largest unit that divides it exactly, such as `90s` or `2h`. [`parse`]
 /// accepts the result.
 pub(crate) fn format_short(time: Duration) -> String {
+    const UNITS: [(&str, u128); 6] = [
+        ("h", 3_600_000_000_000),
+        ("m", 60_000_000_000),
+        ("s", 1_000_000_000),
+        ("ms", 1_000_000),
+        ("μs", 1_000),
+        ("ns", 1),
+    ];
     let nanos = time.as_nanos();
     let fits = |(_, scale): &&(&str, u128)| nanos.is_multiple_of(*scale);
-    match UNITS.iter().rev().find(fits) {
+    match UNITS.iter().find(fits) {
         Some((unit, scale)) if nanos > 0 => format!("{}{unit}", nanos / scale),
         _ => "0s".to_owned(),
     }
