@@ -248,7 +248,7 @@ fn an_error_names_the_key_that_is_wrong_and_no_part_of_a_secret() {
         ),
         (
             "provider=http url=http://h/ bearer_token=x bearer_tokn=y",
-            "http takes no key `bearer_tokn`; is",
+            "http takes no key `bearer_tokn`; did you mean",
         ),
         (
             "provider=hetzner label_selector",

@@ -141,7 +141,7 @@ async fn a_body_that_is_wrong_is_told_by_its_field() {
             "PUT /v1/catalog/register",
             r#"{"Node":"n","Address":"a","Service":{"Service":"x","Port":"y"}}"#,
             400,
-            "Request decode failed: Service.Port: a whole number",
+            "Request decode failed: Service.Port: an integer",
         ),
         ("PUT /v1/catalog/deregister", "", 500, "Must provide node"),
         (

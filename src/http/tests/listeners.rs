@@ -100,7 +100,7 @@ async fn https_asks_each_side_for_what_it_was_told_to() {
         let told = ask(access("https://127.0.0.1", ca.clone())).await;
         if verifies {
             let why = told.unwrap_err();
-            assert!(why.contains("tls: certificate required; name one"), "{why}");
+            assert!(why.contains("tls: certificate required; set one"), "{why}");
             continue;
         }
         assert_eq!(told.as_deref(), Ok("\"192.0.2.1:8300\""));

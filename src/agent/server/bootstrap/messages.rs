@@ -61,8 +61,8 @@ pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
     Said {
         reason: Reason::NoLeader,
         line: format!(
-            "in cluster {cluster}, which has had no leader for {} s; its voters are alive, so \
-             check whether they can reach each other's server ports",
+            "in cluster {cluster}, which has had no leader for at least {} s; its voters are \
+             alive, so check whether they can reach each other's server ports",
             since.as_secs()
         ),
         missing: Vec::new(),
