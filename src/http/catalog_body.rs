@@ -298,10 +298,13 @@ fn weights(body: &mut Loose) -> Result<Weights, Refusal> {
         return Ok(Weights::default());
     };
     let (passing, warning) = (given.number("Passing")?, given.number("Warning")?);
-    // Treat a weight of 0 as unset, because clients that do not support weights send zeros.
-    Ok(Weights {
-        passing: passing.filter(|weight| *weight > 0).unwrap_or(1),
-        warning: warning.filter(|weight| *weight > 0).unwrap_or(1),
+    // Clients that do not support weights send zeros, so a passing weight of 0 means unset.
+    Ok(match passing {
+        None | Some(0) => Weights::default(),
+        Some(passing) => Weights {
+            passing,
+            warning: warning.unwrap_or(0),
+        },
     })
 }
 

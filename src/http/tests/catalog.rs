@@ -362,3 +362,18 @@ async fn a_transaction_that_only_reads_may_be_stale_and_none_writes_an_empty_key
     let refused = write(&served, "PUT /v1/txn", &json!([{"KV": {"Verb": "set"}}])).await;
     assert_eq!(refused, (400, "Must provide key".to_owned()));
 }
+
+#[tokio::test]
+async fn a_warning_weight_of_zero_is_kept_unless_the_passing_weight_is_zero_too() {
+    let served = serve_fake().await;
+    for (passing, stored) in [(5, [5, 0]), (0, [1, 1])] {
+        let mut body = web("ext", "w1", "passing");
+        body["Service"]["Weights"] = json!({"Passing": passing, "Warning": 0});
+        write(&served, "PUT /v1/catalog/register", &body).await;
+        let node = json_of(&served, "/v1/catalog/node/ext").await;
+        assert_eq!(
+            node["Services"]["w1"]["Weights"],
+            json!({"Passing": stored[0], "Warning": stored[1]})
+        );
+    }
+}
