@@ -16,8 +16,11 @@ pub(crate) fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
+        // Some errors include their cause in their own message.
+        let suffix = format!(": {error}");
+        if !text.ends_with(&suffix) {
+            text.push_str(&suffix);
+        }
         cause = error.source();
     }
     text
@@ -55,4 +58,18 @@ pub(crate) fn test_config(flags: &[&str]) -> crate::config::Config {
 #[cfg(test)]
 pub(crate) fn dev_config(flags: &[&str]) -> crate::config::Config {
     test_config(&[&["--dev", "--server-port=0", "--serf-lan-port=0"], flags].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_is_printed_once() {
+        let error = AgentError::File {
+            what: "write the pid file".to_owned(),
+            source: std::io::Error::other("disk full"),
+        };
+        assert_eq!(chain(&error), "write the pid file: disk full");
+    }
 }
