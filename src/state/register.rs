@@ -26,12 +26,13 @@ impl State {
         changes: &mut Changes,
     ) -> Applied {
         let before = self.clone();
-        let noted = changes.clone();
+        let (topics, lock_delays) = (changes.topics.len(), changes.lock_delays.len());
         match self.try_register(index, registration, changes) {
             Ok(()) => Applied::Done,
             Err(text) => {
                 *self = before;
-                *changes = noted;
+                changes.topics.truncate(topics);
+                changes.lock_delays.truncate(lock_delays);
                 Applied::Refused(text)
             }
         }
