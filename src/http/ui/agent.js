@@ -12,7 +12,7 @@ function verdict() {
   const told = why.value;
   if (!told) {
     return h("section", { key: "verdict", class: "verdict idle" },
-      h("p", { class: "line" }, lost ? "The agent gives no answer. This page asks again by itself." : "Asking the agent."));
+      h("p", { class: "line" }, lost ? "The agent is not responding. This page retries automatically." : "Asking the agent."));
   }
   const kind = told.Ready ? "good" : PASSES.has(told.Code) ? "idle" : "warn";
   return h("section", { key: "verdict", class: `verdict ${kind}` },

@@ -60,7 +60,7 @@ async function load(path, { read, every, isState }) {
     answer.error = "";
     answer.until = now() + Math.max(every, text.length / BYTES_PER_MS);
   } catch (error) {
-    answer.error = error instanceof Refused ? error.message : "the agent gives no answer";
+    answer.error = error instanceof Refused ? error.message : "the agent is not responding";
     answer.until = now() + RETRY;
   }
   answer.at = now();

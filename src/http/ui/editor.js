@@ -127,7 +127,7 @@ async function save(at, over) {
       edit.theirs = found;
     }
   } catch (error) {
-    edit.error = error instanceof Refused ? error.message : "the agent gives no answer. What you typed is still here.";
+    edit.error = error instanceof Refused ? error.message : "the agent is not responding. What you typed is still here.";
   }
   edit.isBusy = false;
   draw();

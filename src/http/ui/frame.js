@@ -134,7 +134,7 @@ function identity() {
 
 /** What a screen reader says when the agent's state is another one. */
 const spoken = () => {
-  if (lost) return "The agent gives no answer.";
+  if (lost) return "The agent is not responding.";
   return why.value ? `${why.value.Code}: ${why.value.Meaning}` : "";
 };
 
