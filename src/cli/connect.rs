@@ -208,9 +208,12 @@ fn token_in(path: &Path) -> Result<Token, String> {
     let fail = |error| format!("token file {}: {error}", path.display());
     let mut token = String::new();
     let file = File::open(path).map_err(fail)?;
-    file.take(TOKEN_BYTES_MAX)
-        .read_to_string(&mut token)
-        .map_err(fail)?;
+    let mut limited = file.take(TOKEN_BYTES_MAX + 1);
+    limited.read_to_string(&mut token).map_err(fail)?;
+    if limited.limit() == 0 {
+        let why = format!("larger than {} KiB", TOKEN_BYTES_MAX / 1024);
+        return Err(fail(std::io::Error::other(why)));
+    }
     Ok(Token::new(token.trim().to_owned()))
 }
 

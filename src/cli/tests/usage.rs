@@ -162,6 +162,13 @@ async fn a_variable_that_cannot_be_obeyed_is_not_ignored() {
 }
 
 #[tokio::test]
+async fn a_token_file_that_is_too_large_is_refused() {
+    let ran = run_alone(&["info", "-token-file=/dev/zero"]).await;
+    let text = "Error connecting to Consul agent: token file /dev/zero: larger than 64 KiB\n";
+    assert_eq!(ran, failed(text));
+}
+
+#[tokio::test]
 async fn a_token_file_that_is_not_there_is_named() {
     let ran = run_alone(&["info", "-token-file=/nowhere/token"]).await;
     let text = "Error connecting to Consul agent: token file /nowhere/token: No such file or \
