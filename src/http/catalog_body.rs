@@ -303,7 +303,7 @@ fn weights(body: &mut Loose) -> Result<Weights, Refusal> {
         None | Some(0) => Weights::default(),
         Some(passing) => Weights {
             passing,
-            warning: warning.unwrap_or(0),
+            warning: warning.unwrap_or(1),
         },
     })
 }
