@@ -121,7 +121,7 @@ fn replies() -> Vec<(&'static str, Take)> {
     ]
 }
 
-/// Adds two example errors to `page`: DigitalOcean rejects an API key, and Kubernetes rejects an
+/// Adds two example errors to `page`: `DigitalOcean` rejects an API key, and Kubernetes rejects an
 /// expired token.
 async fn of_vendors(page: &mut String) {
     let unknown = r#"{"id":"Unauthorized","message":"Unable to authenticate you"}"#;

@@ -1,7 +1,7 @@
 # One of three servers that find each other in AWS. The same file on each of them:
 #   quorate agent -config-file config/clouds/aws.hcl
 # Least permission: `ec2:DescribeInstances` on `*`; with `service=ecs` instead `ecs:ListClusters` (not with `ecs_cluster`), `ecs:ListTasks` and `ecs:DescribeTasks`; with `role_arn` the role needs these, and the caller needs `sts:AssumeRole` on the role.
-# Credentials: the key pair of the query; `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; web identity; the profile of `AWS_PROFILE`; the container's; the instance's role; with any of them the role of `role_arn`.
+# Credentials: the access key in the query; `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; web identity; the profile of `AWS_PROFILE`; the container's credentials; the instance's role; any of them can be used to assume `role_arn`.
 
 data_dir         = "/var/lib/quorate"
 server           = true

@@ -1,6 +1,6 @@
 # One of three servers that find each other in Google Cloud. The same file on each of them:
 #   quorate agent -config-file config/clouds/gce.hcl
-# Least permission: `compute.instances.list`; with `instance_group` also `compute.instanceGroupManagers.list` and `compute.instanceGroupManagers.get`; with `zone_pattern` `compute.zones.list` saves reading the other zones.
+# Least permission: `compute.instances.list`; with `instance_group` also `compute.instanceGroupManagers.list` and `compute.instanceGroupManagers.get`; with `zone_pattern`, the optional `compute.zones.list` avoids reading the other zones.
 # Credentials: the file of `credentials_file` or `GOOGLE_APPLICATION_CREDENTIALS` (service account, user, workload identity, impersonation); gcloud's `application_default_credentials.json`; the metadata server.
 
 data_dir         = "/var/lib/quorate"

@@ -1,7 +1,7 @@
 # One of three servers that find each other in Kubernetes. The same file on each of them:
 #   quorate agent -config-file config/clouds/k8s.hcl
 # Least permission: `list` on `pods`; for `source=endpointslice` on `endpointslices` of `discovery.k8s.io`; for `source=service_dns` and `source=ordinal` none.
-# Credentials: `token`, `token_file`; else of `kubeconfig`, `KUBECONFIG`, `~/.kube/config`: token, client certificate, password or program; else the pod's service account.
+# Credentials: `token`, `token_file`; else from `kubeconfig`, `KUBECONFIG`, `~/.kube/config`: token, client certificate, password or credential plugin; else the pod's service account.
 
 data_dir         = "/var/lib/quorate"
 server           = true

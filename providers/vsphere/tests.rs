@@ -127,7 +127,7 @@ async fn the_longest_timeout_does_not_overflow() {
     let network = Network::default().with("POST https://vc.test/api/session", 401, "{}");
     let io = network.io(&FakeFiles::default(), &[]);
     io.clock().sleep(Duration::from_hours(1)).await;
-    let text = QUERY.replace("20s", "18446744073709549568s host=vc.test");
+    let text = QUERY.replace("20s", "18446744073s host=vc.test");
     let error = resolve(&Query::parse(&text).unwrap(), &io)
         .await
         .unwrap_err();

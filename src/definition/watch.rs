@@ -176,7 +176,7 @@ fn since(known: u64, events: Value) -> Value {
     events.into_iter().skip(past).collect()
 }
 
-/// Derives a user event's index by XORing the two halves of its UUID. Blocking queries use this
+/// Derives a user event's index as the XOR of both halves of its UUID. Blocking queries use this
 /// index to identify the event.
 fn index_of(id: &str) -> Option<u64> {
     let bits = u128::from_str_radix(&id.replace('-', ""), 16).ok()?;

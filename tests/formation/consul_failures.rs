@@ -20,7 +20,7 @@ async fn leaderless(server: &Agent) {
 /// Waits until a new server reports that it will not bootstrap because `cluster` exists, and that
 /// it cannot join because the `silent` servers do not answer.
 async fn waits_for(newcomer: &Agent, cluster: &Cluster, silent: &str) {
-    let told = format!("do not answer: {silent}\"");
+    let told = format!("unresponsive servers: {silent}\"");
     let line = newcomer.logged(&told).await;
     assert!(line.contains("reason=joining"), "{line}");
     assert!(line.contains(&cluster.id), "{line}");
