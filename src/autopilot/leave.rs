@@ -8,7 +8,7 @@ use crate::types::{MemberStatus, RaftId};
 /// The error for a server whose departure would leave too few live voters for a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumBreaks {
-    /// The name of each remaining voter and whether it is alive, sorted by name.
+    /// The voters that would remain, as `(name, is_alive)` pairs sorted by name.
     pub rest: Vec<(String, bool)>,
 }
 

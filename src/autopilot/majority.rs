@@ -22,8 +22,9 @@ pub fn majorities_meet(one: &BTreeSet<RaftId>, other: &BTreeSet<RaftId>) -> bool
     left < majority(one)
 }
 
-/// Whether the voter `goes` may be removed. More than half of the remaining voters must be
-/// responding, so that they can commit the change and continue. False for the last voter.
+/// Returns whether it is safe to remove the voter with id `goes`. A majority of the remaining
+/// voters must be responding, or they could not commit the removal. The last voter can never be
+/// removed.
 pub fn may_go(voters: &BTreeSet<RaftId>, answering: &BTreeSet<RaftId>, goes: RaftId) -> bool {
     let rest = voters.iter().filter(|voter| **voter != goes);
     let answer = rest.clone().filter(|voter| answering.contains(voter));

@@ -51,7 +51,7 @@ pub struct Server {
 pub struct Peer {
     /// The server's raft id.
     pub raft_id: RaftId,
-    /// Name of the agent when it was added.
+    /// The node name that the server had when it was added to the raft configuration.
     pub name: String,
     /// The address for raft messages.
     pub addr: SocketAddr,
@@ -79,8 +79,8 @@ pub struct View {
     pub peers: Vec<Peer>,
     /// The leader's own last log index.
     pub last_index: u64,
-    /// The intended number of servers, taken from the `bootstrap_expect` setting that servers
-    /// announce by gossip. `None` if no server announces it.
+    /// The intended cluster size. Servers gossip it as their `bootstrap_expect` setting. `None` if
+    /// no server has that setting.
     pub expected: Option<usize>,
     /// The learners that have been healthy for long enough to be promoted.
     pub stable: Vec<RaftId>,

@@ -97,8 +97,8 @@ fn cause_of_removal(view: &View, peer: &Peer) -> Option<Cause> {
     successor.map(|_alive_with_another_disk| Cause::Replaced)
 }
 
-/// Finds a peer whose address in the raft configuration differs from its address in gossip, and
-/// returns the update. This may apply to all peers at once.
+/// Finds a server whose gossiped address differs from its address in the raft configuration.
+/// Returns the change that corrects the configuration.
 pub(super) fn update(view: &View) -> Option<Duty> {
     let moved = |server: &&Server| {
         view.peer(server.raft_id)

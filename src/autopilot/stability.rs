@@ -13,8 +13,8 @@ pub struct Stability {
 }
 
 impl Stability {
-    /// Records the current health. A change restarts a server's timer; unlisted servers are
-    /// forgotten.
+    /// Records each server's current health, and the time if its health changed. Forgets servers
+    /// that are not in `health`.
     pub fn observe(&mut self, now: Duration, health: &[ServerHealth]) {
         let entry = |server: &ServerHealth| {
             let id = server.raft_id;

@@ -8,7 +8,7 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ledger, Raft, Seat};
 
-/// The sender's cluster information, from the envelope of a raft message.
+/// Says which cluster sent a raft message, and whether that cluster has committed an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Speech {
     /// The sender's [`Ledger::raft_cluster`].
@@ -36,20 +36,20 @@ pub enum Shut {
     /// This server is in another cluster.
     #[error("this server is in cluster {0}")]
     OtherCluster(ClusterId),
-    /// This server also knows of another cluster, and joins neither.
+    /// This server has discovered a second cluster besides the sender's, so it joins neither.
     #[error("this server has also discovered cluster {0}")]
     Ambiguous(ClusterId),
-    /// This server is busy with an attempt to bootstrap the given cluster, and cannot accept the
-    /// message as part of that attempt.
+    /// This server is taking part in an unfinished bootstrap of the given cluster, which keeps it
+    /// from accepting this raft message.
     #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// This server has refused the attempt to bootstrap the sender's cluster (rule 9 of
     /// `src/docs/one-cluster.md`).
     #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
-    /// The sender's cluster may still be bootstrapping: it is not known to have committed an entry.
-    /// Only its initial voters accept its messages at that stage, and this server has not agreed to
-    /// be one.
+    /// The sender's cluster is not known to have committed an entry yet. Until then, only the
+    /// cluster's initial voters may accept its messages, and this server has not agreed to be a
+    /// voter.
     #[error("this server is not a member of the proposed cluster {0}")]
     NotMember(ClusterId),
     /// This server has raft data, but no record of which cluster the data belongs to.
@@ -95,9 +95,9 @@ pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admiss
     }
 }
 
-/// Decides on a raft message when this server neither belongs to a cluster nor takes part in a
-/// bootstrap. This server joins the sender's cluster if that cluster has committed an entry and is
-/// the only known cluster.
+/// Decides whether to accept a raft message while this server has no cluster and is not
+/// bootstrapping. The server joins the sender's cluster if that cluster has committed an entry and
+/// no other cluster is known.
 fn blank(ledger: &Ledger, speech: Speech) -> Admission {
     let other = ledger
         .heard()

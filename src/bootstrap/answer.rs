@@ -56,9 +56,8 @@ fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
         Some(why) => (None, Says::No { cluster, why }),
         None if view.ledger.bound() == Some(proposal) => (None, yes),
         None => {
-            // This server may have promised to support an earlier attempt by the same proposer.
-            // That promise no longer binds, because a proposer retries only after aborting its
-            // previous attempt.
+            // Drop any promise to support an earlier attempt by the same proposer. A proposer
+            // retries only after it has aborted its previous attempt, so this is safe.
             let free = match view.ledger.bound() {
                 Some(earlier) => view.ledger.with_over(earlier.ballot),
                 None => view.ledger.clone(),
@@ -101,7 +100,8 @@ fn state_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     }
 }
 
-/// Returns a reason to decline based on this server's configuration, ids or view of its peers.
+/// Checks a proposed cluster against this server's configuration, its ids and what it knows of
+/// other servers. If they conflict, returns the reason to decline the proposal.
 fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     let own = &view.own.server;
     if let Some(cluster) = view.clusters().into_keys().next() {
@@ -170,8 +170,8 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     }
 }
 
-/// Whether this server may abort a proposal for a new cluster by declaring that it will never
-/// agree. Only a proposed voter may do so, and not in these cases:
+/// Returns whether this server may veto a proposed cluster. It must be one of the proposed voters.
+/// Even a voter has no veto if:
 ///
 /// - It made the proposal itself.
 /// - It has lost its bootstrap state (the [`Ledger`]), so it may have forgotten that it agreed.

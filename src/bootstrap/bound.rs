@@ -19,7 +19,8 @@ use crate::types::{NodeName, RaftId};
 
 use super::{Change, Decision, Fate, Proposal, Question, Raft, Seat, View, Waiting};
 
-/// One way to resolve a bootstrap proposal; `None` if it does not apply.
+/// A rule that picks the next step for an unfinished bootstrap attempt. Returns `None` if the rule
+/// does not apply.
 type Rule = fn(&Case<'_>) -> Option<Decision>;
 
 /// Returns the next step if this server is taking part in an unfinished bootstrap attempt, as
@@ -44,7 +45,7 @@ pub(super) fn decide(view: &View) -> Option<Decision> {
     Some(decision.unwrap_or_else(|| case.wait()))
 }
 
-/// The unresolved bootstrap proposal and this server's part in it: the input of each rule below.
+/// Describes an unfinished attempt to create a cluster, and this server's role in that attempt.
 struct Case<'a> {
     view: &'a View,
     proposal: &'a Proposal,
@@ -54,7 +55,7 @@ struct Case<'a> {
     has_refused: bool,
 }
 
-/// Raft has committed on this server, so the bootstrap is complete.
+/// Completes the bootstrap once this server's raft node has committed an entry.
 fn committed(case: &Case<'_>) -> Option<Decision> {
     let cluster = case.proposal.cluster;
     (!case.has_only_promised && case.view.own.raft == Raft::Committed).then(|| Decision::Write {
@@ -74,11 +75,11 @@ fn dead(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// Supports a proposed cluster again after this server has tried to abort it by refusing its raft
-/// messages.
+/// Restores this server's support for a proposed cluster. The server had withdrawn its support in
+/// order to abort a stalled bootstrap.
 ///
-/// Applies once the cluster has committed an entry, or a quorum of its voters has started raft.
-/// Refusing can then no longer stop the cluster, and would only keep this server out.
+/// This applies once it is too late to abort: the cluster has committed an entry, or a quorum of
+/// its voters has started raft. Holding out would only keep this server out of the cluster.
 fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     if !case.has_refused {
         return None;
@@ -91,7 +92,7 @@ fn withdraw_refusal(case: &Case<'_>) -> Option<Decision> {
     })
 }
 
-/// If the proposed cluster formed without this server, joins it like any existing cluster.
+/// Joins the proposed cluster as a newcomer if the other servers have already formed it.
 fn join(case: &Case<'_>) -> Option<Decision> {
     (case.has_only_promised && case.has_committed())
         .then_some(Decision::Join(case.proposal.cluster))
@@ -99,8 +100,8 @@ fn join(case: &Case<'_>) -> Option<Decision> {
 
 /// Asks the other proposed voters for the outcome of a bootstrap attempt that is taking too long.
 ///
-/// Asking sooner could abort a healthy attempt. If the question reaches a voter before `Prepare`
-/// does, that voter records that it will never support the attempt.
+/// Asking sooner could abort a healthy attempt. If a voter is asked about a proposal that it has
+/// not received yet, it rejects that proposal permanently.
 fn ask(case: &Case<'_>) -> Option<Decision> {
     if !case.view.is_overdue {
         return Some(Decision::Wait(in_progress(case.proposal)));
@@ -148,9 +149,9 @@ impl Case<'_> {
             .count()
     }
 
-    /// How many of the other proposed voters have started raft for the new cluster. The proposer
-    /// always starts first. So if any voter has started, the proposer is counted too, even if it
-    /// does not respond.
+    /// Counts the other proposed voters that have started raft for the new cluster. The server that
+    /// proposed the cluster always starts first. If any voter has started, that server therefore
+    /// counts even without responding.
     fn started_raft(&self) -> usize {
         let proposer = self.proposal.ballot.proposer;
         let started = self
@@ -168,8 +169,8 @@ impl Case<'_> {
         self.count(Fate::Committed) > 0 || self.view.clusters().contains_key(&self.proposal.cluster)
     }
 
-    /// Whether the proposer failed to respond to a query, or no longer knows the bootstrap proposal
-    /// because it lost its data.
+    /// Returns whether the server that proposed the cluster is effectively gone. Either it did not
+    /// answer a query, or it has lost its data and forgotten the proposal.
     fn is_proposer_silent(&self) -> bool {
         let proposer = self.proposal.ballot.proposer;
         matches!(

@@ -26,8 +26,9 @@ pub enum Decision {
     /// Delete the raft state left by the aborted attempt to bootstrap this cluster, then write
     /// [`Ledger::wiped`].
     Wipe(ClusterId),
-    /// Call raft's `initialize` with exactly these members (rule 8 of `src/docs/one-cluster.md`).
-    /// The intent is already on disk, so the same decision is returned again after a crash.
+    /// Call raft's `initialize` with exactly the voters in this proposal (rule 8 of
+    /// `src/docs/one-cluster.md`). The proposal is already on disk, so the step is retried after a
+    /// crash.
     Initialize(Proposal),
     /// Query these servers, then decide again with their responses.
     Ask(Vec<Question>),
@@ -51,14 +52,14 @@ pub enum Change {
     Heard(ClusterId),
     /// This cluster has committed its first entry.
     Committed(ClusterId),
-    /// This server refuses the attempt to bootstrap this cluster, because the proposer does not
-    /// respond (rule 9 of `src/docs/one-cluster.md`).
+    /// This server withdrew its support for the proposed cluster, because the proposing server
+    /// stopped responding (rule 9 of `src/docs/one-cluster.md`).
     Refused(ClusterId),
-    /// This server accepts the proposed cluster again. It had refused the cluster in order to abort
-    /// the bootstrap, but it is now too late to abort (rule 9 of `src/docs/one-cluster.md`).
+    /// This server supports the proposed cluster again. It had withdrawn its support to abort the
+    /// bootstrap, but aborting is no longer possible (rule 9 of `src/docs/one-cluster.md`).
     Lifted(ClusterId),
-    /// The attempt to bootstrap this cluster can never succeed, so this server is released from it
-    /// (rule 9 of `src/docs/one-cluster.md`).
+    /// The proposed cluster can never form, so this server stops taking part in its bootstrap (rule
+    /// 9 of `src/docs/one-cluster.md`).
     Released(ClusterId),
 }
 
@@ -75,7 +76,7 @@ pub struct Question {
 /// because this module is deterministic.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Draft {
-    /// The members, this server among them, in ascending order of node id.
+    /// The initial voters of the new cluster, including this server, in ascending order of node id.
     pub members: Vec<Server>,
     /// The servers to send `Prepare` to. These are all peers that are [in no cluster or bootstrap
     /// attempt](Standing::Blank), even peers that are not in `members`.
@@ -85,7 +86,8 @@ pub struct Draft {
 /// One bootstrap rule. Returns `None` if the rule does not apply.
 type Rule = fn(&View) -> Option<Decision>;
 
-/// Returns the next step for a server with this view.
+/// Returns a server's next bootstrap step. `view` is what the server knows about itself and its
+/// peers.
 pub fn decide(view: &View) -> Decision {
     let rules: [Rule; 13] = [
         lost,
@@ -118,8 +120,8 @@ fn lost(view: &View) -> Option<Decision> {
 /// Records on disk that a cluster exists, so that this server never bootstraps a second cluster
 /// (rule 1 of `src/docs/one-cluster.md`).
 ///
-/// The record is permanent, so it is written only if a server of that cluster reported it. A
-/// second-hand report also prevents a bootstrap, but is not saved.
+/// The record is permanent, so it requires a report from one of the cluster's own servers. Indirect
+/// evidence of a cluster also prevents a bootstrap, but is not saved.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -131,9 +133,9 @@ fn remember(view: &View) -> Option<Decision> {
         })
 }
 
-/// Continues from the state on disk (rules 8 and 9 of `src/docs/one-cluster.md`). A cluster member
-/// keeps serving. After an aborted bootstrap, the leftover raft state is deleted. After a
-/// successful proposal, the proposer initialises raft.
+/// Picks the next step if the bootstrap state on disk already determines it (rules 8 and 9 of
+/// `src/docs/one-cluster.md`). A cluster member keeps serving. A server whose bootstrap was aborted
+/// deletes its raft state. A server whose proposal was accepted initialises raft.
 fn resume(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
         Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
@@ -158,8 +160,9 @@ fn join(view: &View) -> Option<Decision> {
     }
 }
 
-/// Rule 3 of `src/docs/one-cluster.md`: a server without `bootstrap_expect` or `-bootstrap` never
-/// proposes, but another server may include it as a member.
+/// Waits if neither `bootstrap_expect` nor `-bootstrap` is set (rule 3 of
+/// `src/docs/one-cluster.md`). Such a server never proposes a cluster, but another server may still
+/// choose it as an initial voter.
 fn not_asked(view: &View) -> Option<Decision> {
     let is_set = view.own.expectation.is_set();
     (!is_set).then_some(Decision::Wait(Waiting::NotAsked))
@@ -195,8 +198,8 @@ fn mismatch(view: &View) -> Option<Decision> {
     (!others.is_empty()).then_some(Decision::Wait(Waiting::Mismatch { own, others }))
 }
 
-/// Rule 4 of `src/docs/one-cluster.md`: waits while a live server does not report its state,
-/// because it may be in a cluster.
+/// Delays the bootstrap while any live server fails to answer, because that server may already be
+/// in a cluster (rule 4 of `src/docs/one-cluster.md`).
 fn silent(view: &View) -> Option<Decision> {
     let silent: Vec<NodeName> = view
         .alive()
@@ -254,8 +257,9 @@ fn too_few_blank(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Rule 6 of `src/docs/one-cluster.md`: among the servers with `bootstrap_expect`, the smallest
-/// node id proposes and the others wait.
+/// Waits if it is another server's turn to propose the cluster. Among the servers with
+/// `bootstrap_expect`, the server with the lowest node id proposes (rule 6 of
+/// `src/docs/one-cluster.md`).
 fn stand_by(view: &View) -> Option<Decision> {
     let proposer = with_same_setting(view).into_iter().next()?;
     (proposer != &view.own.server).then(|| {

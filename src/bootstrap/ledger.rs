@@ -13,26 +13,26 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ballot, Proposal, Server, Standing};
 
-/// Maximum number of existing clusters to record. A small limit is enough: as soon as a server
-/// knows of two clusters, it refuses to join any.
+/// Maximum number of discovered clusters that a server remembers. The limit can be small, because
+/// two clusters are already enough to stop the server from joining any cluster.
 const KNOWN_CLUSTERS_MAX: usize = 8;
 
 /// Maximum number of servers whose aborted bootstrap attempts are recorded. Keeps a peer that
 /// forges server ids from filling the disk.
 const PROPOSERS_MAX: usize = 1024;
 
-/// Replaces `PROPOSERS_MAX` when an aborted bootstrap attempt comes from a server that gossip does
-/// not list. Such a server's id may be forged. The lower limit bounds the disk writes that
-/// forgeries cause, and leaves room for real servers.
+/// Limits the disk writes that forged bootstrap messages can cause. Aborted attempts are recorded
+/// per proposing server. Once this many servers are recorded, a further server is added only if it
+/// is a gossip member. This leaves room for real servers, up to `PROPOSERS_MAX`.
 ///
-/// A real proposer can also disappear from gossip, but far fewer than this many ever do.
+/// Real servers can drop out of gossip too, but in far smaller numbers.
 const UNKNOWN_PROPOSERS_MAX: usize = 64;
 
 /// A server's persistent bootstrap state. The agent writes it atomically and syncs it before acting
 /// on it.
 ///
-/// A server that loses this state needs a new raft id. Otherwise it could forget that it promised
-/// to support one new cluster, and support a second one under the same id.
+/// A server that loses this state needs a new raft id. It may have forgotten a promise to support a
+/// new cluster, and could otherwise help to create a second cluster under the same raft id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Ledger {
     form: Form,
@@ -41,8 +41,8 @@ pub struct Ledger {
     /// an entry, this server does not bootstrap a new cluster (rule 1 of
     /// `src/docs/one-cluster.md`). Cleared when this server joins a cluster.
     heard: BTreeSet<ClusterId>,
-    /// For each proposing server, the round number of its last bootstrap attempt that is known to
-    /// be aborted. All its earlier rounds are over too.
+    /// Maps each server that proposed a cluster to the number of its latest aborted attempt. That
+    /// server's earlier attempts count as aborted too.
     over: BTreeMap<RaftId, u64>,
 }
 
@@ -59,17 +59,17 @@ pub enum Seat {
     /// This server is in no cluster and is not taking part in any proposal.
     #[default]
     Blank,
-    /// This server is collecting promises for this bootstrap proposal (rule 6 of
-    /// `src/docs/one-cluster.md`). A restart aborts it: see [`Ledger::restarted`].
+    /// This server has proposed a new cluster and is waiting for other servers to agree (rule 6 of
+    /// `src/docs/one-cluster.md`). A restart aborts the proposal: see [`Ledger::restarted`].
     Preparing(Proposal),
     /// This server has promised to support another server's proposal for a new cluster (rule 7 of
     /// `src/docs/one-cluster.md`).
     Promised {
         /// The proposal that this server supports. It need not list this server as a voter.
         proposal: Proposal,
-        /// Whether this server has withdrawn its support because the proposer stopped responding
-        /// (rule 9 of `src/docs/one-cluster.md`). It then rejects the new cluster's raft messages,
-        /// unless the cluster commits an entry without it. Only a proposed voter can withdraw.
+        /// Whether this server withdrew its support because the proposer stopped responding (rule 9
+        /// of `src/docs/one-cluster.md`). Only a proposed voter can withdraw. This server then
+        /// rejects the new cluster's raft messages until the other voters have committed an entry.
         refused: bool,
     },
     /// Raft has started for the proposed cluster, but no entry is known to be committed. The
@@ -93,8 +93,8 @@ impl Ledger {
     /// Returns the id of this server's cluster, or `None` until that cluster is known to have
     /// committed an entry.
     ///
-    /// Gossip and frames on the server port use this id, so they never name a cluster that is only
-    /// proposed.
+    /// Gossip and RPC messages carry this id, so they never advertise a cluster that might still
+    /// fail to form.
     pub const fn cluster(&self) -> Option<ClusterId> {
         match self.seat {
             Seat::Member(cluster) => Some(cluster),
@@ -131,8 +131,8 @@ impl Ledger {
         }
     }
 
-    /// Whether the bootstrap attempt identified by `ballot` is known to be aborted. It is if this
-    /// round, or a later round of the same proposer, was recorded as aborted.
+    /// Returns whether the bootstrap attempt `ballot` is known to be aborted. Aborting an attempt
+    /// also aborts all earlier attempts by the same server.
     pub fn is_over(&self, ballot: Ballot) -> bool {
         self.over
             .get(&ballot.proposer)
@@ -156,8 +156,8 @@ impl Ledger {
     /// Returns the state to write after a restart, or `None` if nothing changes. The caller must
     /// write it before sending any message.
     ///
-    /// If this server was collecting responses to its proposal for a new cluster, the proposal is
-    /// aborted. The responses were held only in memory (rule 9 of `src/docs/one-cluster.md`).
+    /// A restart aborts any cluster proposal for which this server was still collecting responses,
+    /// because those responses were held only in memory (rule 9 of `src/docs/one-cluster.md`).
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
             Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
@@ -165,8 +165,8 @@ impl Ledger {
         }
     }
 
-    /// Returns the ledger to write once an aborted bootstrap proposal's raft state has been
-    /// deleted.
+    /// Returns the next bootstrap state, to be written after deleting the raft data of an aborted
+    /// bootstrap.
     #[must_use]
     pub fn wiped(&self) -> Self {
         match &self.seat {
@@ -175,8 +175,8 @@ impl Ledger {
         }
     }
 
-    /// Abandons the unresolved bootstrap proposal at an operator's request. This is safe only if
-    /// the proposal's unreachable members never come back.
+    /// Gives up on a stuck attempt to create a cluster, at an operator's request. This is safe only
+    /// if none of the unreachable voters ever comes back.
     pub fn abandoned(&self) -> Option<Self> {
         match &self.seat {
             Seat::Wiping(_) => None,
@@ -228,9 +228,9 @@ impl Ledger {
         }))
     }
 
-    /// Records this server's promise to support a bootstrap proposal (rule 7 of
-    /// `src/docs/one-cluster.md`). Any proposal that the server promised earlier must already be
-    /// over.
+    /// Records that this server promises to support `proposal` (rule 7 of
+    /// `src/docs/one-cluster.md`). If the server supported an earlier proposal, that proposal must
+    /// already be aborted.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Promised {
             proposal: proposal.clone(),
@@ -250,13 +250,13 @@ impl Ledger {
         }
     }
 
-    /// Records that raft may start for a bootstrap proposal that has not committed yet (rule 8 of
-    /// `src/docs/one-cluster.md`).
+    /// Records that this server may start raft for the proposed cluster, which has no committed
+    /// entry yet (rule 8 of `src/docs/one-cluster.md`).
     pub(super) fn with_founding(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Founding(proposal.clone()))
     }
 
-    /// Records that this server is a member of a committed cluster.
+    /// Records that this server belongs to `cluster`, which has committed its first log entry.
     pub(super) fn with_cluster(&self, cluster: ClusterId) -> Self {
         let mut next = self.with_seat(Seat::Member(cluster));
         next.heard.clear();
@@ -281,8 +281,9 @@ impl Ledger {
         next
     }
 
-    /// Whether there is room to record an aborted bootstrap attempt by `proposer`. The limit is
-    /// higher if that server is in the gossip member list (`is_known`).
+    /// Returns whether an aborted bootstrap attempt by `proposer` can be recorded. Only a limited
+    /// number of proposers are tracked. The limit is higher if `proposer` is a gossip member
+    /// (`is_known`).
     pub(super) fn has_room(&self, proposer: RaftId, is_known: bool) -> bool {
         let limit = if is_known {
             PROPOSERS_MAX

@@ -31,8 +31,8 @@ pub enum Message {
 pub enum Standing {
     /// The server is in no cluster, is not taking part in any proposal, and knows of no cluster.
     Blank,
-    /// The server is asking the others to agree to bootstrap this cluster. The attempt succeeds or
-    /// is aborted within that server's timeout.
+    /// The server has proposed this cluster and is waiting for other servers to agree. It aborts
+    /// the proposal if they take too long.
     Proposing(ClusterId),
     /// The server has promised to support the attempt to bootstrap this cluster.
     Promised(ClusterId),
@@ -124,17 +124,19 @@ pub enum No {
     /// The server knows of an existing cluster (rule 1 of `src/docs/one-cluster.md`).
     #[error("it knows of cluster {0}")]
     Heard(ClusterId),
-    /// The server expects a different number of servers.
+    /// The server's bootstrap setting, such as `bootstrap_expect`, does not match the size of the
+    /// proposed cluster.
     #[error("it is configured with {0}")]
     Expects(Expectation),
-    /// The bootstrap proposal pairs this server's node id with another raft id, or the reverse.
+    /// The bootstrap proposal lists this server with a wrong id: either the node id or the raft id
+    /// matches, but not both.
     #[error("its raft id and node id do not match the proposal")]
     OtherDisk,
     /// The server has raft data, but no record of which cluster the data belongs to.
     #[error("it has raft data but no record of its cluster")]
     LedgerLost,
-    /// The server has no room to track another proposer. It records each proposer's aborted
-    /// attempts on disk, and that table is full.
+    /// The server has reached its limit of proposers. It keeps a record on disk for every server
+    /// whose bootstrap attempt was aborted, and cannot add another record.
     #[error("it has reached its limit of recorded proposers")]
     Full,
     /// The proposer is not in the server's gossip member list yet.

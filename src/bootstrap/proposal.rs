@@ -1,7 +1,7 @@
-//! Proposals: which servers are to create which cluster.
+//! Defines a proposal to create a cluster: the new cluster's id and its initial voters.
 //!
-//! [Rules 6 and 9](crate::docs::one_cluster) say what a proposal contains and how many refusals end
-//! it.
+//! [Rules 6 and 9](crate::docs::one_cluster) say what a proposal contains, and how many voters must
+//! withdraw their support to abort it.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,7 +17,8 @@ pub const MEMBERS_MAX: usize = 64;
 /// A server's ids and address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Server {
-    /// The agent's node id. Proposers and members are chosen in the order of node ids.
+    /// The agent's node id. Servers with lower ids are preferred, both to propose a new cluster and
+    /// as its initial voters.
     pub node_id: NodeId,
     /// The raft id. It is stored in the data directory, so a wiped server gets a new id.
     pub raft_id: RaftId,
@@ -92,8 +93,8 @@ impl Proposal {
         self.members.len() / 2 + 1
     }
 
-    /// Minimum number of members that must refuse the proposal to make a quorum impossible (rule 9
-    /// of `src/docs/one-cluster.md`), for example two of three.
+    /// Returns how many proposed voters must withdraw their support so that no quorum remains, for
+    /// example two of three (rule 9 of `src/docs/one-cluster.md`).
     pub const fn blocking(&self) -> usize {
         self.members.len().saturating_sub(self.quorum()) + 1
     }

@@ -17,8 +17,8 @@ use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat
 pub struct Tally {
     proposal: Proposal,
     asked: Vec<Server>,
-    /// The servers that agreed to the proposal. The value is how many servers each of them thinks
-    /// may exist.
+    /// Maps each server that agreed to the proposed cluster to its estimate of the total number of
+    /// servers.
     yes: BTreeMap<RaftId, u64>,
     no: BTreeMap<RaftId, No>,
 }
@@ -28,19 +28,20 @@ pub struct Tally {
 pub enum Verdict {
     /// More responses are needed.
     Pending,
-    /// Rule 8 of `src/docs/one-cluster.md`: the proposal succeeded. Write and sync this bootstrap
-    /// state; the next decision is then `Initialize`.
+    /// Enough servers agreed to create the cluster (rule 8 of `src/docs/one-cluster.md`). The
+    /// caller must sync this bootstrap state to disk. `decide` will then tell it to initialise
+    /// raft.
     Found(Ledger),
-    /// The proposal failed. Write and sync this bootstrap state, send `Over` to all servers that
-    /// were sent `Prepare`, and back off with jitter before the next proposal.
+    /// The proposal failed. The caller must sync `ledger` to disk, then announce the abort (`Over`)
+    /// to every server that received the proposal. It must back off with jitter before proposing
+    /// again.
     Abort {
         /// The bootstrap state to persist.
         ledger: Ledger,
         /// The cause.
         why: Aborted,
     },
-    /// The bootstrap proposal was already ended by an `Over` message or by an operator. Drop the
-    /// tally.
+    /// An operator or another server has already aborted the proposal. Stop counting responses.
     Gone,
 }
 
@@ -58,14 +59,14 @@ pub enum Aborted {
         /// Why the member declined.
         why: No,
     },
-    /// Too few servers agreed to the proposal. The total that they are measured against can include
-    /// servers that could not be reached.
+    /// Too few servers agreed to create the cluster. Unreachable servers can cause this, because
+    /// they may still count towards the number of votes needed.
     #[error("only {yes} of {electorate} possible servers agreed to bootstrap")]
     TooFew {
         /// Number of servers that consented, including the proposer.
         yes: u64,
-        /// The estimated total number of servers. By default, this is the highest estimate of any
-        /// server that agreed.
+        /// The estimated total number of servers. Each server that agrees sends its own estimate,
+        /// and by default the highest is used.
         electorate: u64,
     },
     /// The bootstrap proposal timed out.
@@ -104,7 +105,7 @@ impl Tally {
         &self.proposal
     }
 
-    /// The servers to send `Prepare` to, excluding this server.
+    /// Returns the other servers that are asked to support the proposed cluster.
     pub fn asked(&self) -> &[Server] {
         &self.asked
     }
@@ -186,9 +187,9 @@ impl Tally {
         })
     }
 
-    /// Whether the cluster may be created (rule 8 of `src/docs/one-cluster.md`). Every proposed
-    /// voter must have agreed. So must a majority of the estimated total number of servers, or all
-    /// of them with `Safety::Strict`.
+    /// Returns whether the cluster may be created (rule 8 of `src/docs/one-cluster.md`). All
+    /// proposed voters must have agreed. In addition, a majority of all servers that may exist must
+    /// have agreed. `Safety::Strict` requires every server instead of a majority.
     fn is_enough(&self, view: &View) -> bool {
         let own = view.own.server.raft_id;
         let all_members = self

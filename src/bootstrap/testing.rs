@@ -1,4 +1,5 @@
-//! Servers and views for the tests of this module: server `n` has node id and raft id `n`.
+//! Test fixtures for the bootstrap protocol. Test server `n` uses `n` as both its node id and its
+//! raft id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -23,7 +24,7 @@ pub(super) fn cluster(n: u128) -> ClusterId {
     ClusterId::new(n)
 }
 
-/// The first proposal of a server, for cluster 100.
+/// Builds a proposal to create cluster 100, as the first attempt by server `proposer`.
 pub(super) fn proposal(proposer: u128, members: &[u128]) -> Proposal {
     Proposal {
         cluster: cluster(100),

@@ -21,20 +21,20 @@ pub struct View {
     pub own: Own,
     /// This server's bootstrap state, as it is on disk.
     pub ledger: Ledger,
-    /// The datacenter's other servers according to gossip, including those that failed or left. The
-    /// caller must not read the member list while a peer's list is only partly merged into it (rule
-    /// 0 of `src/docs/one-cluster.md`).
+    /// The other servers in this datacenter's gossip member list, including those that failed or
+    /// left. The caller must not take this copy while gossip is midway through merging another
+    /// agent's member list (rule 0 of `src/docs/one-cluster.md`).
     pub peers: BTreeMap<NodeId, Peer>,
     /// Addresses from `retry_join` that this server has not reached, including those it has not
     /// tried yet (rule 5 of `src/docs/one-cluster.md`). Excludes this server's own addresses.
     pub unreached: BTreeSet<Address>,
-    /// `retry_join` entries whose lookup has not returned a complete result yet. Each entry may
-    /// hide a server, so it counts as one unreached address (rule 5 of `src/docs/one-cluster.md`).
+    /// The `retry_join` entries that are not fully resolved yet. Each could still lead to an
+    /// unknown server, so it counts as one unreached address (rule 5 of `src/docs/one-cluster.md`).
     pub open_sources: BTreeSet<String>,
     /// Clusters that this server learned of through direct contact with one of their agents.
     ///
-    /// The member list may not show that agent. This server may still be waiting for its
-    /// `retry_join` entries, or one of the two agents may have refused the other.
+    /// Such an agent may be missing from the gossip member list. That happens if the join was
+    /// refused, or if this server is still trying its own `retry_join` entries.
     pub called: BTreeSet<ClusterId>,
     /// What each proposed voter reported about the bootstrap attempt that this server is taking
     /// part in. Empty if there is no such attempt.
@@ -74,7 +74,7 @@ pub struct Peer {
     pub status: MemberStatus,
     /// Whether the server answers on the server port.
     pub contact: Contact,
-    /// The state that the server last reported on the server port.
+    /// The bootstrap state that the server reported when it last answered a query.
     pub last_said: Option<Standing>,
 }
 
@@ -92,8 +92,8 @@ pub enum Contact {
 /// A server's bootstrap setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Expectation {
-    /// No setting. The server never proposes, and waits to be included in a proposal or added to a
-    /// cluster (rule 3 of `src/docs/one-cluster.md`).
+    /// Neither `bootstrap_expect` nor `-bootstrap` is set. The server never proposes a cluster, and
+    /// waits for other servers to include it in theirs (rule 3 of `src/docs/one-cluster.md`).
     #[default]
     Nothing,
     /// `bootstrap_expect`: create a cluster of this many servers, including this server. The
@@ -131,9 +131,9 @@ pub enum Raft {
 }
 
 impl View {
-    /// Returns the clusters that this server knows to exist. Each maps to `true` if a server of
-    /// that cluster reported it, and to `false` if the evidence is indirect. Clusters saved in the
-    /// [`Ledger`] always map to `true`.
+    /// Returns the clusters that this server knows to exist. The value is `true` if the evidence is
+    /// first-hand, meaning that it came from one of the cluster's own servers. Clusters saved in
+    /// the [`Ledger`] always count as first-hand.
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -170,8 +170,9 @@ impl View {
         }
     }
 
-    /// Whether this server has lost its bootstrap state: raft has data on disk, yet that state says
-    /// that raft never started. Such a server could bootstrap or vote twice.
+    /// Returns whether this server's bootstrap state was lost. The sign is that raft has data on
+    /// disk, although there is no record that raft ever started. Such a server could bootstrap or
+    /// vote twice.
     pub fn is_lost(&self) -> bool {
         let may_have_raft = matches!(
             self.ledger.seat(),
@@ -197,15 +198,16 @@ impl View {
             .clone()
     }
 
-    /// The other live servers that currently report [`Standing::Blank`].
+    /// Returns the other live servers that report being free to create a cluster
+    /// ([`Standing::Blank`]).
     pub fn blank(&self) -> impl Iterator<Item = &Peer> {
         self.alive()
             .filter(|peer| peer.standing() == Some(Standing::Blank))
     }
 
-    /// How many servers may exist: this one, its peers and, depending on `bootstrap_safety`,
-    /// unreached join addresses. A bootstrap needs at least a majority of them to agree (rule 5 of
-    /// `src/docs/one-cluster.md`).
+    /// Estimates how many servers exist. A majority of them must agree to create a cluster (rule 5
+    /// of `src/docs/one-cluster.md`). The estimate counts this server and its peers. Depending on
+    /// `bootstrap_safety`, each unreached `retry_join` address counts too.
     ///
     /// With `-bootstrap`, only this server counts (rule 10).
     pub fn electorate(&self) -> u64 {
@@ -226,8 +228,8 @@ impl View {
         length(self.blank().count() + 1)
     }
 
-    /// Whether enough servers agree to bootstrap. `consent` is the number that agree, including
-    /// this server. `electorate` is the estimated total.
+    /// Returns whether enough servers agree to create a cluster. `consent` counts the servers that
+    /// agree, including this server. `electorate` estimates how many servers exist.
     ///
     /// More than half must agree, or all with `Safety::Strict`. `-bootstrap` needs no other server
     /// (rules 5, 8 and 10 of `src/docs/one-cluster.md`).

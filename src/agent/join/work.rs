@@ -28,8 +28,8 @@ const ADDRESSES_SHOWN: usize = 50;
 /// example on some DNS names. Such errors usually have the same cause.
 const GAPS_SHOWN: usize = 8;
 
-/// Looks up the addresses of a join source. `agents` is the number of agents that share the quota
-/// of its cloud API.
+/// Resolves a `retry_join` entry to addresses. If the entry queries a cloud API, `agents` is the
+/// number of agents that share the API's rate limit.
 pub(super) async fn resolve(
     entry: Option<Entry>,
     lookup: Lookup,
@@ -93,7 +93,7 @@ async fn list(entry: Option<Entry>, lookup: &Lookup, agents: usize) -> Result<Li
     })
 }
 
-/// Summarises a lookup result for the status report.
+/// Summarises the addresses that a `retry_join` entry resolved to, for display to an operator.
 fn listing(listed: &Listed) -> Listing {
     let shown = listed.addresses.iter().take(ADDRESSES_SHOWN);
     Listing {
@@ -187,8 +187,8 @@ fn silent(report: &JoinReport) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Returns why the join failed, or `None` if it succeeded at any address. If some agents refused
-/// the join and others were unreachable, the refusal is reported.
+/// Returns why a join failed, or `None` if it succeeded at any address. A specific error, such as a
+/// wrong gossip key, takes priority over an unreachable address.
 fn refusal(report: &JoinReport) -> Option<Reason> {
     if !report.contacted.is_empty() || !report.own.is_empty() {
         return None;

@@ -15,14 +15,16 @@ use tokio::time::sleep;
 
 use crate::agent::running::reload::Settings;
 
-/// Polling interval. Consul coalesces file changes over the same period.
+/// Interval between checks for changed configuration files. Consul batches file changes over the
+/// same period.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// Inode, size, and time of the last change (seconds, nanoseconds) of each file.
+/// Maps each watched file to a fingerprint: its inode, its size, and its change time in seconds and
+/// nanoseconds.
 type Versions = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
-/// Records the current versions of the files, and returns a future that polls them for changes
-/// forever.
+/// Returns a future that requests a reload whenever a configuration file or certificate changes. It
+/// detects changes from the time of this call, and never completes.
 pub(super) fn watch(settings: Arc<Settings>) -> impl Future<Output = ()> {
     let loaded = versions(&settings.now().watched_paths());
     poll(settings, loaded)

@@ -61,12 +61,13 @@ impl Agent {
         Arc::new(AgentNode::new(Arc::clone(&self.parts)))
     }
 
-    /// The address of the HTTP API without TLS; `None` if it has no such port.
+    /// Returns the address of the plain HTTP listener, or `None` if there is no such listener.
     pub const fn http_addr(&self) -> Option<SocketAddr> {
         self.http_addr
     }
 
-    /// The address of DNS, for UDP and TCP; `None` if it is off.
+    /// Returns the address on which the DNS server listens for UDP and TCP, or `None` if DNS is
+    /// disabled.
     pub const fn dns_addr(&self) -> Option<SocketAddr> {
         self.dns_addr
     }

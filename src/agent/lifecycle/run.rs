@@ -156,7 +156,8 @@ impl Signals {
     }
 }
 
-/// Handles an agent that exited on its own: after `leave`, or because a part of it failed.
+/// Shuts down an agent that has left the cluster, failed, or asked for a restart. Returns the
+/// process exit code, or `None` to restart.
 async fn finish(agent: Agent, end: End) -> Option<u8> {
     match &end {
         End::Left => info!(target: "agent", "left the cluster"),
@@ -195,7 +196,7 @@ async fn stop(agent: Agent, name: &str, leaves: bool, signals: &mut Signals) -> 
     }
 }
 
-/// Leaves within the time limit, or returns why it could not.
+/// Leaves the cluster gracefully. Gives up after `LEAVE_TIMEOUT`, or if another signal arrives.
 async fn leave(agent: &Agent, signals: &mut Signals) -> Result<(), String> {
     let node = agent.node();
     tokio::select! {

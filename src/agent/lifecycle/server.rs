@@ -103,8 +103,8 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
     Ok(())
 }
 
-/// Opens the ledger, in which this server persists its progress in bootstrapping a cluster. The
-/// cluster id is also stored in a separate file, so this function makes the two consistent.
+/// Opens this server's bootstrap state on disk. Also reconciles it with the cluster id, which is
+/// stored in a separate file.
 async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     let mut ledger_store = LedgerStore::open(base.dir.clone()).await?;
     if ledger_store.is_wiping() {

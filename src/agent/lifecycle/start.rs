@@ -147,7 +147,8 @@ pub(crate) async fn start(
     })
 }
 
-/// The services from configuration files, and those that were registered before the restart.
+/// Loads this agent's services from the configuration files, then restores the services that were
+/// registered before the last restart.
 async fn services(config: &Config, base: &Base, gossip: &Gossip) -> Services {
     let keeper = DirKeeper {
         dir: base.dir.clone(),

@@ -19,7 +19,7 @@ use tracing::debug;
 use crate::agent::why::Why;
 use crate::host::lock;
 
-/// Delay before resending a message after the manager's socket was full. A busy manager resumes
+/// If systemd's socket is full, a notification is retried after this delay. A busy systemd resumes
 /// reading within a second, and a longer delay would hold up the agent's start.
 const RESEND_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of queued messages. Beyond this limit, the oldest are dropped.
@@ -38,7 +38,7 @@ pub(crate) struct Manager {
     watchdog_interval: Option<Duration>,
     /// Messages that could not be sent yet, oldest first.
     queue: Mutex<VecDeque<String>>,
-    /// Notified when a message is left in the queue.
+    /// Wakes the retry loop when a message to systemd could not be sent.
     queued: Notify,
 }
 
@@ -117,7 +117,7 @@ impl Manager {
         }
     }
 
-    /// Retries the queued messages until they are sent.
+    /// Resends the notifications that were queued because systemd's socket was full. Never returns.
     #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
     async fn resend(&self) {
         loop {

@@ -1,4 +1,4 @@
-//! The cluster that this agent belongs to: stored on disk, and sent with every message.
+//! Tracks the id of this agent's cluster. The id is stored on disk and sent with every message.
 
 use tokio::sync::{Mutex, watch};
 use tracing::{error, info};
@@ -17,7 +17,7 @@ pub(crate) const RECORD: &str = "cluster";
 pub(crate) struct Membership {
     dir: DataDir,
     cluster: watch::Sender<Option<ClusterId>>,
-    /// Held during a write, so that disk and memory agree.
+    /// Serialises updates of the cluster id, so that the values on disk and in memory agree.
     writing: Mutex<()>,
 }
 

@@ -21,30 +21,27 @@ use crate::why::Said;
 /// between join attempts.
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
-/// How long this agent reports a conflict after it has refused a single join from another agent.
-/// The time is short because the operator may already have stopped the other agent. A report must
-/// clear within 10 s after the problem is fixed.
+/// If this agent refuses another agent's join just once, it reports the conflict for this long. The
+/// time is short so that the report clears soon after an operator stops the other agent.
 const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
-/// The longest that this agent keeps reporting a conflict after it last refused another agent's
-/// join. By default, a refused agent retries within 30 s. If no retry arrives in this time, that
-/// agent has presumably stopped.
+/// After refusing another agent's join, this agent reports the conflict for at most this long. A
+/// refused agent retries within 30 s by default, so a longer silence suggests that it has stopped.
 const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Agents connect to servers every few
 /// seconds, so a persistent error recurs within this time.
 const TLS_FRESH: Duration = Duration::from_secs(20);
 
-/// How long a new agent waits for its first attempt at all `retry_join` entries. During that wait,
-/// a cluster that contacts the agent cannot add it as a member, because `retry_join` may point to a
-/// different cluster.
+/// How long a new agent may spend trying its own `retry_join` entries before it lets a cluster add
+/// it as a member. The entries come first because they may point to a different cluster.
 ///
-/// The value allows for TCP's SYN retransmissions after 1 s and 3 s. An entry that takes longer
-/// must not keep a new server from joining.
+/// The value allows for TCP's SYN retransmissions after 1 s and 3 s. Without a limit, one slow
+/// entry could keep a new server from joining.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Describes the latest join in which other agents refused this agent's node id or name. Returns
-/// `None` if there was no recent refusal, or if this agent is no longer alone.
+/// Explains why this agent cannot join, if its node id or name was recently rejected. Returns
+/// `None` once the agent has joined other members.
 pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     let own = gossip.own().node_id;
     if !is_alone(&gossip.members(), own) {
@@ -104,8 +101,8 @@ fn describe(conflict: &Conflict) -> Said {
     }
 }
 
-/// Explains why gossip knows no member of `cluster`. Returns a recent conflict that may be the
-/// cause, such as a duplicate node name. Returns `None` if gossip does know such a member.
+/// Explains why this agent has not been able to join `cluster`, by returning a recent conflict such
+/// as a duplicate node name. Returns `None` if gossip already lists a member of `cluster`.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     let members = gossip.members();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
@@ -124,7 +121,8 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
     })
 }
 
-/// Waits until every join source has been queried and its addresses tried, or until the timeout.
+/// Waits until this agent has tried to join through every `retry_join` entry once. Gives up after
+/// `SOURCES_DEADLINE`.
 pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
     let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
@@ -137,8 +135,8 @@ pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     gossip.open();
 }
 
-/// Describes the latest TLS error within `TLS_FRESH`, if any. `is_caller` selects incoming
-/// connections if `true`, and outgoing connections if `false`.
+/// Describes the latest TLS error, unless it is older than `TLS_FRESH`. Looks at incoming
+/// connections if `is_caller` is true, and at outgoing connections otherwise.
 pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
     let last = troubles.iter().find(|one| one.is_caller == is_caller)?;
@@ -148,7 +146,7 @@ pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said
     };
     let who = match members.iter().find(is_it) {
         Some(member) => format!("{} ({})", member.says.name, last.addr),
-        // Omit the source port of an incoming connection, which is ephemeral.
+        // For an incoming connection, show only the IP address. The source port is ephemeral.
         None if is_caller => last.addr.ip().to_string(),
         None => last.addr.to_string(),
     };

@@ -70,8 +70,8 @@ const fn advice(is_id_configured: bool) -> &'static str {
     }
 }
 
-/// Returns whether the conflict shows that this agent runs on a copied data directory. It does if
-/// an older process with the same node id refused this agent.
+/// Returns whether this agent was refused by an older process with the same node id. That indicates
+/// that this agent runs on a copied data directory.
 fn is_copy(conflict: &Conflict) -> bool {
     conflict.kind == ConflictKind::NodeId
         && conflict.refused_by == Some(RefusedBy::Other)

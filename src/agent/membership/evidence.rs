@@ -10,13 +10,14 @@ use crate::types::{Address, Member};
 /// address may be a server, so the bootstrap protocol checks this before it creates a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
-    /// The addresses that the join sources currently list.
+    /// The addresses that the `retry_join` entries currently resolve to.
     pub(crate) listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,
-    /// The names of the join sources that have not returned a complete result yet.
+    /// The names of the `retry_join` entries that are not fully resolved yet.
     pub(crate) open_sources: BTreeSet<String>,
-    /// Whether every join source was queried, and its addresses were tried, at least once.
+    /// Whether this agent has looked up every `retry_join` entry and tried to join the resulting
+    /// addresses at least once.
     pub(crate) is_first_round_over: bool,
 }
 

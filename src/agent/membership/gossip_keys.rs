@@ -9,7 +9,7 @@ use crate::gossip::{Key, KeyError, Keyring, KeyringFile, Keys, StoredKeyring};
 /// The name of the keyring in the data directory.
 const RECORD: &str = "keyring";
 
-/// The keys of a configuration; `None` if gossip is not encrypted.
+/// Returns the gossip encryption keys from `config`, or `None` if encryption is off.
 pub(crate) fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
     let key = |key: &crate::config::GossipKey| Key::new(key.as_bytes());
     let Some(own) = &config.encrypt else {
@@ -26,7 +26,7 @@ pub(crate) const fn toggles_encryption(before: &Config, next: &Config) -> bool {
     before.encrypt.is_some() != next.encrypt.is_some()
 }
 
-/// Opens the keyring, and returns it with the keys to start with.
+/// Loads the gossip keyring. Also returns the encryption keys that gossip should use at startup.
 pub(crate) async fn open(
     config: &Config,
     dir: &DataDir,

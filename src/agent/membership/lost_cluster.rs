@@ -45,8 +45,8 @@ pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDi
     }
 }
 
-/// Returns the id of the foreign cluster that this agent ran into in `conflict`. Returns `None` for
-/// other kinds of conflict, and while a server of this agent's own cluster is alive.
+/// If `conflict` shows that this agent met a different cluster, returns that cluster's id. Returns
+/// `None` as long as this agent's own cluster has a live server.
 fn other(own: ClusterId, members: &[Member], conflict: &Conflict) -> Option<ClusterId> {
     let has_live_server = alive_servers(members).next().is_some();
     let is_it = conflict.own && conflict.kind == ConflictKind::Cluster && !has_live_server;

@@ -16,7 +16,7 @@ pub(crate) async fn run(mut members: watch::Receiver<Arc<[Member]>>) {
     let mut known: BTreeMap<NodeId, Logged> = BTreeMap::new();
     loop {
         let now = Arc::clone(&members.borrow_and_update());
-        // Rebuilt from the new list, which also forgets members that are no longer in it.
+        // Rebuild `known` from scratch, so that it drops members that gossip no longer lists.
         known = now
             .iter()
             .map(|member| {

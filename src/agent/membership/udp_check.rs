@@ -9,11 +9,11 @@ use tracing::warn;
 
 use crate::gossip::{Counters, Gossip};
 
-/// Interval between checks of the datagram counters. Gossip probes a member every second, so
-/// several responses are expected per interval.
+/// Interval between checks that UDP packets still arrive. Gossip pings a member every second, so
+/// each interval should see several replies.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// Number of consecutive checks without a received datagram before the warning is logged, so that
-/// brief packet loss is ignored.
+/// The agent logs a warning once this many checks in a row find that no UDP packet has arrived.
+/// Requiring several checks ignores brief packet loss.
 const WARN_AFTER_CHECKS: u32 = 2;
 
 /// Runs until the agent stops.

@@ -73,8 +73,8 @@ impl Peers {
         self.started.elapsed()
     }
 
-    /// Calls `work` with the locked peer table and the time since startup. The table is first
-    /// updated from gossip's member list, so it never lags behind.
+    /// Locks the table of probe results and passes it to `work`, along with the time since startup.
+    /// The table is first synced with the gossip member list.
     pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
         let (table, known) = &mut *lock(&self.table);
         let (members, now) = (self.gossip.members(), self.now());
@@ -85,8 +85,8 @@ impl Peers {
         work(table, now)
     }
 
-    /// Asks the probing task to send these probes at once. Returns when their results are in the
-    /// table, or the agent stops.
+    /// Has the background prober send `probes` immediately. Waits until the results are recorded or
+    /// the agent stops.
     pub(crate) async fn probe(&self, probes: Vec<Probe>) {
         let (done, finished) = oneshot::channel();
         if self.batches.send((probes, done)).await.is_ok() {

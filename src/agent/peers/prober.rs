@@ -27,14 +27,14 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which a server probes the other servers. The timeouts in `crate::peers` assume this
 /// value.
 const SERVER_EVERY: Duration = Duration::from_secs(1);
-/// A client's probe interval while the cluster is ready: short enough to report a lost leader
-/// within seconds, and long enough that a hundred clients do not burden a server.
+/// Interval at which a client asks a server whether the cluster is still ready. A client thus
+/// notices a lost leader within seconds, yet a hundred clients do not burden a server.
 const CLIENT_EVERY: Duration = Duration::from_secs(2);
 /// A client's probe interval while the cluster is not ready.
 const CLIENT_RETRY: Duration = Duration::from_millis(250);
-/// Maximum number of servers that a client asks in one round. It asks more than one only if the
-/// first is unresponsive or has no leader. Three are enough to reach a live server when two of five
-/// are down.
+/// Maximum number of servers that a client asks each time it checks whether the cluster is ready.
+/// It tries further servers only if the first is unresponsive or has no leader. Three tries reach a
+/// live server even if two of five are down.
 const CLIENT_TRIES: usize = 3;
 /// Interval at which a client probes all servers and picks the server to send its requests to. Up
 /// to 50% jitter is added, as in Consul.
@@ -60,15 +60,15 @@ impl Prober {
         }
     }
 
-    /// Runs a server's probe rounds, and the probes that other tasks request, until the agent
-    /// stops.
+    /// Probes the other servers from a server agent, both periodically and when another task asks.
+    /// Runs until the agent stops.
     pub(crate) async fn run_server(self, raft: Raft, cluster: watch::Receiver<Option<ClusterId>>) {
         let peers = Arc::clone(&self.peers);
         tokio::join!(server_rounds(&peers, raft, cluster), self.send_batches());
     }
 
-    /// Runs a client's probe rounds, and the probes that other tasks request, until the agent
-    /// stops.
+    /// Probes the servers from a client agent, both periodically and when another task asks. Runs
+    /// until the agent stops.
     pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
         let peers = Arc::clone(&self.peers);
         tokio::join!(client_rounds(&peers, registered), self.send_batches());
@@ -153,7 +153,8 @@ async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
         tokio::select! {
             () = sleep_until(now + pause), if !known.is_empty() => {}
             Ok(()) = members.changed(), if known.is_empty() => {}
-            // Probe again immediately: registering this node succeeded, so there is a leader now.
+            // This agent has just registered in the catalogue, so there must be a leader. Check
+            // readiness again immediately.
             Ok(()) = registered.changed() => {}
             else => return,
         }

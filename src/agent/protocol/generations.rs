@@ -39,7 +39,8 @@ pub(crate) enum Stale {
 }
 
 impl Generations {
-    /// Starts without a member list; `own` is the generation of this process.
+    /// Creates a checker that knows no members until `follow` is called. `own` is this process's
+    /// generation, a number that grows with each restart.
     pub(crate) fn new(own: u64) -> Self {
         Self {
             own,
@@ -47,7 +48,8 @@ impl Generations {
         }
     }
 
-    /// Starts using gossip's member list. Later calls have no effect.
+    /// Subscribes to the gossip member list, which is needed to check who sent a raft message. Only
+    /// the first call has an effect.
     pub(crate) fn follow(&self, gossip: &Gossip) {
         let _first_counts = self.members.set(gossip.watch());
     }
@@ -57,7 +59,8 @@ impl Generations {
         self.own
     }
 
-    /// Checks that a message comes from the process that gossip considers current for `node_id`.
+    /// Checks that a message comes from the right process. If a data directory was copied, two
+    /// processes can claim `node_id`. The gossip member list determines which process is accepted.
     ///
     /// # Errors
     /// The sender is not the current process of its node.
@@ -65,7 +68,8 @@ impl Generations {
         self.check(|member| member.says.node_id == node_id, generation)
     }
 
-    /// Checks that a response comes from the process that gossip considers current for `raft_id`.
+    /// Checks that a response comes from the right process. If a data directory was copied, two
+    /// processes can claim `raft_id`. The gossip member list determines which process is accepted.
     ///
     /// # Errors
     /// The sender is not the current process of the node with that raft id.
@@ -82,8 +86,9 @@ impl Generations {
     }
 }
 
-/// Checks that the sender is the same process as the `known` member. A generation is a number that
-/// grows with each restart, so the two generations must normally match.
+/// Checks that a message comes from the process that gossip lists as `known`. Each restart gives an
+/// agent a higher generation number, so the sender's `generation` must normally equal the gossiped
+/// number.
 ///
 /// A higher generation is also accepted if `known` has failed or left. The node has then restarted,
 /// and gossip may not have noticed yet.

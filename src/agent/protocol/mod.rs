@@ -69,7 +69,8 @@ pub(crate) enum Request {
     RenewSession(SessionId),
     /// Takes a snapshot for a backup.
     SaveSnapshot(Consistency),
-    /// Asks the server that took the snapshot with this id for its next chunk.
+    /// Requests the next chunk of the snapshot with this id. Must be sent to the server that took
+    /// the snapshot.
     SnapshotChunk(u64),
 }
 
@@ -121,8 +122,8 @@ impl Request {
         )
     }
 
-    /// A copy of the request with its wait time capped at `wait`, so that a retry blocks only for
-    /// the remaining time.
+    /// Returns a copy of the request that blocks for at most `wait`. A retry uses this to wait only
+    /// for the time that is left.
     pub(crate) fn within(&self, wait: Duration) -> Self {
         let mut request = self.clone();
         if let Self::Read(read) = &mut request {
@@ -182,9 +183,10 @@ pub(crate) enum Response {
     Autopilot(AutopilotReport),
     /// The response to `RenewSession`; `None` if there is no such session.
     Session(Option<SessionEntry>),
-    /// The response to `SaveSnapshot`: the server that holds the snapshot, and its id there.
+    /// The response to `SaveSnapshot`. It gives the address of the server to download the snapshot
+    /// from, and the download's id.
     Snapshot(SocketAddr, u64, SavedSnapshot),
-    /// The response to `SnapshotChunk`; empty after the last one.
+    /// The next chunk of a snapshot download. Empty once all chunks have been sent.
     SnapshotChunk(Bytes),
 }
 
@@ -211,8 +213,8 @@ impl From<Said> for WireReason {
 }
 
 impl From<WireReason> for Said {
-    /// An unknown reason code is treated as `NoLeader`, and so as not ready. The sender's
-    /// explanation is kept.
+    /// Decodes another agent's readiness status. An unknown reason code becomes `NoLeader`, which
+    /// counts as not ready. The explanation text is kept.
     fn from(wire: WireReason) -> Self {
         Self {
             reason: wire.code.parse().unwrap_or(Reason::NoLeader),

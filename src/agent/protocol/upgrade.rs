@@ -21,7 +21,7 @@ const READS_ALL_SINCE: (u64, u64) = (0, 2);
 /// Prefix of the error message returned when a server is too old.
 pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this yet";
 
-/// Whether every server of the raft configuration can read every command of this version.
+/// Returns whether all raft peers are new enough to decode every command that this build can write.
 pub(crate) fn all_read_format(members: &[Member], peers: &[PeerStatus]) -> bool {
     outdated(members, peers).is_empty()
 }
@@ -79,7 +79,8 @@ pub(crate) fn has_older(members: &[Member]) -> bool {
     alive_servers(members).any(|(member, _)| !reads_all(&member.says))
 }
 
-/// Whether the announced version can read every current command.
+/// Returns whether the agent that gossiped `says` is new enough to decode every raft command that
+/// this build can write.
 fn reads_all(says: &Announcement) -> bool {
     version(&says.build).is_some_and(|version| version >= READS_ALL_SINCE)
 }

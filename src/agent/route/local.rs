@@ -286,7 +286,8 @@ impl Local {
             })
     }
 
-    /// Waits until the query's index exceeds `min`, the wait time expires, or the agent stops.
+    /// Blocks a read until its result has changed after raft index `min`. Returns early if
+    /// `read.wait` elapses or the agent stops.
     async fn wait_for_change(&self, read: &Read, min: u64) {
         let watch = self.raft.watch(&read.query);
         let changed = async || {

@@ -40,7 +40,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Most reads finish within one second. This value also leaves more than half of `rpc_hold_timeout`
 /// for a retry on another server.
 const CHECK_FIRST: Duration = Duration::from_secs(1);
-/// Maximum interval between probes during a blocking read, which may last minutes.
+/// While a blocking read waits, the client probes the server to detect a hang. This is the maximum
+/// interval between those probes.
 const CHECK_MAX: Duration = Duration::from_secs(30);
 
 /// Sends each request to a server that can handle it. Requests come from this agent itself or from

@@ -18,11 +18,11 @@ use crate::raft::view::{RaftView, until};
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::{Session, SessionId};
 
-/// A session expires after this multiple of its TTL without renewal.
+/// A session expires if it is not renewed within its TTL times this factor.
 const TTL_MULTIPLIER: u32 = 2;
 
-/// Delay before retrying a failed write that ends an expired session. Also used as the minimum
-/// interval between scans for sessions that have no timer yet.
+/// If an expired session cannot be deleted, the leader retries after this delay. This is also the
+/// minimum interval between scans for sessions that lack an expiry timer.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The expiry deadline of each session that has a TTL.

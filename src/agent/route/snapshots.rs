@@ -19,12 +19,12 @@ use crate::http::NodeError;
 /// that a chunk does not hold up other responses for long.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Maximum number of archives held at once: enough for a backup job on each of seven servers, plus
-/// an operator.
+/// Maximum number of concurrent snapshot downloads. This lets seven servers each run a backup job
+/// while an operator saves a snapshot too.
 const ARCHIVES_MAX: usize = 8;
 
-/// An archive is dropped if its next chunk is not requested within this time. This allows downloads
-/// as slow as 17 KiB/s.
+/// A snapshot download is cancelled if no chunk is requested for this long. With 1 MiB chunks, a
+/// download may be as slow as 17 KiB/s.
 const IDLE_MAX: Duration = Duration::from_mins(1);
 
 type Chunks = mpsc::Receiver<Result<Bytes, NodeError>>;

@@ -52,8 +52,8 @@ pub(crate) async fn remove(
         Err(error) => return Response::Failed(NodeError::Failed(error.to_string())),
     }
     match raft.remove(id).await {
-        // An error only matters if the server is still a peer: autopilot also acts on the removal
-        // record, and may have removed the server first.
+        // Autopilot may have removed the server concurrently. So report the error only if the
+        // server is still in the raft configuration.
         Err(error) if raft.status().peer(id).is_some() => {
             Response::Failed(NodeError::Failed(format!(
                 "{error}; the removal of {node_name} ({id}) is recorded, and the leader will \
@@ -74,8 +74,8 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         Ok(target) => target,
         Err(error) => return Response::Failed(error),
     };
-    // Wait briefly for a heartbeat response from a voter that could take over, because a newly
-    // promoted voter may not have sent one yet.
+    // A newly promoted voter may not have answered a heartbeat yet. Wait briefly until a possible
+    // successor has answered.
     if status.voters().count() > 1 {
         let mut watch = raft.watch_status();
         let answered = watch.wait_for(|now| {

@@ -26,11 +26,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a leaving server waits to be removed from raft (as in Consul).
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Delay before a leaving leader retries the leadership transfer. It is short because a stalled
-/// voter recovers within seconds or not at all, and retries are cheap.
+/// If a leaving leader fails to transfer leadership, it retries after this delay. The delay is
+/// short because retries are cheap, and a stalled voter recovers within seconds or not at all.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// The last failed attempt to hand leadership over: its time and reason.
+/// When and why the last leadership transfer failed, if any did.
 type NotHandedOver = Option<(Instant, String)>;
 
 impl Parts {
@@ -84,8 +84,9 @@ impl Parts {
         })
     }
 
-    /// Probes the servers that gossip considers alive, and marks the unresponsive ones as failed.
-    /// Gossip takes ten seconds to detect a hung process, and does not notice a closed server port.
+    /// Probes the other live servers, and marks those that do not respond as failed. Their gossip
+    /// status is not enough: gossip takes ten seconds to detect a hung process, and never notices a
+    /// closed RPC port.
     async fn answering(&self, servers: Vec<Server>, own: RaftId) -> Vec<Server> {
         let now = self.peers.now();
         let asked = servers.into_iter().map(|mut server| async move {

@@ -81,7 +81,8 @@ impl Parts {
         code.to_owned()
     }
 
-    /// Joins an address given by an operator. The agent's own address does not count as a join.
+    /// Joins the agents at an address that an operator gave. Returns how many were reached, not
+    /// counting this agent itself.
     pub(crate) async fn join_manually(&self, address: &str) -> Result<usize, NodeError> {
         let parsed: Address = address
             .parse()

@@ -30,11 +30,12 @@ use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
 
 /// How long a blocking read of another node's catalogue entry waits for a change.
 const BLOCKING_WAIT: Duration = Duration::from_mins(5);
-/// Maximum random delay before an agent syncs its services with the catalogue after the servers or
-/// the leader change (as in Consul). Without it, all agents would sync at once.
+/// When the leader or the set of servers changes, every agent syncs its services with the
+/// catalogue. Each agent first waits a random time up to this limit, to spread the load (as in
+/// Consul).
 const SYNC_JITTER: Duration = Duration::from_secs(3);
 
-/// Access to the catalogue through this agent's router.
+/// Reads and writes the service catalogue by sending requests to the servers.
 #[derive(Debug)]
 pub(crate) struct AgentCatalogue {
     router: Arc<Router>,
@@ -217,7 +218,7 @@ pub(crate) fn node_meta(meta: &BTreeMap<String, String>) -> BTreeMap<String, Str
     all
 }
 
-/// This agent's node in the format of version 0.1.
+/// Builds this agent's catalogue record in the format that Quorate 0.1 understands.
 fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
     NodeRecord {
         id: says.node_id,
@@ -228,7 +229,8 @@ fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
     }
 }
 
-/// This agent's full catalogue entry. `tagged` holds addresses in addition to the advertised one.
+/// Builds this agent's full catalogue entry from `record`, and adds the extra addresses in
+/// `tagged`.
 fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInfo {
     let entry = NodeEntry {
         record,

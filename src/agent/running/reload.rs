@@ -29,8 +29,8 @@ impl fmt::Debug for Reload {
     }
 }
 
-/// Maximum number of queued reload requests, slightly above the limit on API connections per client
-/// address. Requests that arrive during a reload share the next reload.
+/// Maximum number of queued reload requests. It slightly exceeds the number of API connections that
+/// one client address may open. A single reload serves all requests that are waiting.
 pub(crate) const RELOAD_QUEUE_MAX: usize = 256;
 
 /// A reload request, with the channel for its result.
@@ -173,7 +173,7 @@ impl Settings {
     }
 }
 
-/// The new settings, with the gossip keys and the certificates that they name.
+/// A reloaded configuration, together with its gossip keys and TLS certificates.
 struct Loaded {
     next: Config,
     keys: Option<Keys>,

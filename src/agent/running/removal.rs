@@ -27,8 +27,9 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     }
 }
 
-/// Stops this removed server. Reports the removal while the API is still up, records it on disk,
-/// and then leaves gossip, so that other members do not consider this server failed.
+/// Shuts this server down after an operator removed it. The server first shows the removal in its
+/// API and records it on disk. It then leaves gossip, so that other members do not report it as
+/// failed.
 async fn stop(parts: &Parts, verdict: Verdict) {
     let why = verdict.message(&parts.dir);
     parts.why.remove(as_said(&why)).await;

@@ -32,8 +32,8 @@ const NOTE_EVERY: Duration = Duration::from_hours(1);
 /// With the old timestamp, the next start would conclude that the server had been offline for a
 /// long time.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// Minimum difference between elapsed wall-clock time and elapsed monotonic time that counts as a
-/// clock jump. Normal drift stays below this over an hour. Smaller jumps do not matter for
+/// The system clock counts as having jumped if it diverges from the monotonic clock by this much.
+/// An hour of normal drift is less, and smaller jumps do not matter for
 /// `server_rejoin_age_max`.
 const CLOCK_JUMP_MIN: Duration = Duration::from_mins(1);
 

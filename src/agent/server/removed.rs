@@ -41,7 +41,7 @@ impl Verdict {
     }
 }
 
-/// Refuses to start a removed server. Does blocking I/O.
+/// Fails if an operator has removed this server from its cluster. Does blocking I/O.
 ///
 /// # Errors
 /// `Removed`, or the record cannot be read.

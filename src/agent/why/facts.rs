@@ -105,15 +105,16 @@ impl Gatherer {
         }
     }
 
-    /// Whether this agent is up to date. Its node must be in the catalogue. On a server, the state
-    /// must also have caught up with the raft log.
+    /// Returns whether this agent is up to date. Every agent must be registered in the catalogue. A
+    /// server must also have caught up with the raft log.
     fn is_current(&mut self, status: Option<&Status>, is_registered: bool) -> bool {
         let is_caught_up = status.is_none_or(|status| self.is_caught_up(status));
         is_caught_up && is_registered
     }
 
-    /// Whether this server has applied everything that was committed when it learned of its leader.
-    /// Later entries do not count, because a busy cluster always has entries in flight.
+    /// Returns whether this server has caught up with the raft log. The target is the commit index
+    /// from when the server first saw a leader. The target stays fixed, because a busy cluster
+    /// always has entries in flight.
     fn is_caught_up(&mut self, status: &Status) -> bool {
         if status.leader.is_none() {
             self.catch_up_index = None;

@@ -33,9 +33,8 @@ pub(crate) use peers::of_servers;
 /// because some inputs do not signal their changes. Health checks and systemd must see a change
 /// well within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Interval at which readiness is re-evaluated while the agent is ready. Polling is then needed
-/// only to notice that the leader's RPC port has stopped responding. All other changes wake the
-/// loop directly.
+/// Interval at which a ready agent checks that it is still ready. Most changes trigger a check
+/// immediately. Polling is needed only to notice that the leader's RPC port has stopped responding.
 const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
 /// The agent's liveness check fails if readiness has not been re-evaluated for this long. The limit
 /// tolerates a busy machine, which can delay the evaluation by a second or two.
@@ -134,7 +133,7 @@ impl Why {
         self.leaving.borrow().clone().unwrap_or_default()
     }
 
-    /// The readiness status and the state of each join source.
+    /// Returns the agent's readiness and the status of each `retry_join` entry.
     pub(crate) fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
@@ -152,7 +151,7 @@ impl Why {
         statuses.iter().map(SourceStatus::now).collect()
     }
 
-    /// The last successful lookup of each join source.
+    /// Returns the result of the last successful lookup for each `retry_join` entry.
     pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
         self.source_statuses
             .borrow()
@@ -161,7 +160,7 @@ impl Why {
             .collect()
     }
 
-    /// Resolves at the next change of the readiness status or of a join source's state.
+    /// Waits until the agent's readiness or the status of a `retry_join` entry changes.
     pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
         let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
         shown.mark_unchanged();
@@ -236,9 +235,9 @@ impl Publisher {
         });
     }
 
-    /// Returns whether to log the readiness status `said` now. If it returns `true`, it assumes
-    /// that the caller logs it. A new reason code is always logged. A new message with the same
-    /// code is rate limited.
+    /// Returns whether the readiness status `said` should be logged now, and if so, marks it as
+    /// logged. A changed reason code is always logged. Changes to the message alone are rate
+    /// limited.
     fn should_log(&self, said: &Said) -> bool {
         let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {

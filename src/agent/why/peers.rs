@@ -9,8 +9,8 @@ use crate::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
 use crate::types::{MemberStatus, Reason};
 use crate::why::{Said, ServerWord};
 
-/// Builds the status message for a server that the leader cannot connect to. `leaders` holds the
-/// leaders that other servers have reported.
+/// Builds the status message saying that the leader cannot reach this server at `own`. Other
+/// servers may disagree on who leads, so `leaders` can have several entries.
 pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Said {
     let described: Vec<String> = leaders
         .iter()
@@ -29,8 +29,8 @@ pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Sai
     }
 }
 
-/// The message when this server receives the leader's heartbeats but cannot connect to the leader's
-/// port.
+/// Builds the status message for a one-way network failure: this server receives heartbeats from
+/// the leader, but cannot connect to it.
 pub(super) fn leader_unreached(leader: &Leader) -> Said {
     let Leader { name, addr, .. } = leader;
     Said {

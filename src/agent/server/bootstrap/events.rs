@@ -11,8 +11,8 @@ use crate::agent::membership::evidence::Evidence;
 use crate::raft::StatusWatch;
 use crate::types::Member;
 
-/// Subscriptions to the state from which the bootstrap loop chooses its next step. If that state
-/// changes after the loop has read it, the loop's next wait returns at once. No wakeup is lost.
+/// Wakes the bootstrap loop when its inputs change, such as the gossip member list. If an input
+/// changes while the loop is busy, the next wait returns immediately.
 #[derive(Debug)]
 pub(super) struct Events {
     members: watch::Receiver<Arc<[Member]>>,
@@ -31,8 +31,8 @@ impl Events {
         }
     }
 
-    /// Marks all events so far as seen. Call this before reading the inputs of a bootstrap
-    /// decision.
+    /// Marks all changes so far as seen, so that `next` waits for a new change. Call this before
+    /// gathering the data for the next bootstrap step.
     pub(super) fn mark(&mut self) {
         self.members.mark_unchanged();
         self.evidence.mark_unchanged();

@@ -12,9 +12,9 @@ use crate::host::lock;
 use crate::peers::FRESH;
 use crate::types::{Member, RaftId, ServerRole};
 
-/// If an attempt to bootstrap a cluster has no known outcome after this long, the participating
-/// servers ask each other what happened. The server that proposed the cluster times out much
-/// sooner, so these queries do not disturb an attempt that is merely slow.
+/// How long a server waits for the outcome of a bootstrap attempt before it asks the other
+/// participants. The attempt's own timeout is much shorter, so asking cannot disturb an attempt
+/// that is merely slow.
 const OVERDUE: Duration = Duration::from_secs(4);
 
 /// Each server's latest answer to the question of how a bootstrap attempt ended, with the time at

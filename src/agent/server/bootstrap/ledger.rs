@@ -27,8 +27,8 @@ pub(crate) struct LedgerStore {
 }
 
 impl LedgerStore {
-    /// Loads the bootstrap state from disk. This server may have proposed a new cluster and then
-    /// stopped before the other servers accepted. Such an unfinished proposal is aborted here.
+    /// Loads the bootstrap state from disk. If this server stopped while it was collecting support
+    /// for a new cluster, aborts that proposal.
     ///
     /// # Errors
     /// If the record is damaged, or cannot be written.
@@ -78,8 +78,8 @@ impl LedgerStore {
         self.dir.work(|dir| dir.store(EMPTY_LOG_MARKER, &())).await
     }
 
-    /// Whether the marker file exists, meaning that an empty raft log is expected even though this
-    /// server has joined a cluster.
+    /// Returns whether a marker file says that raft has not written anything yet. If so, an empty
+    /// raft log does not mean that data was lost.
     ///
     /// # Errors
     /// If the record is damaged or cannot be read.

@@ -16,7 +16,7 @@ pub(super) fn waiting(waiting: &Waiting) -> Said {
     }
 }
 
-/// The message when this server is in a cluster.
+/// Builds the status message saying that this server belongs to `cluster`.
 pub(super) fn formed(cluster: ClusterId) -> Said {
     Said {
         reason: Reason::Formed,
@@ -56,7 +56,7 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     }
 }
 
-/// The message when there is no leader although enough voters are alive.
+/// Builds the status message for a cluster that has enough live voters but no leader.
 pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
     Said {
         reason: Reason::NoLeader,
@@ -69,7 +69,7 @@ pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
     }
 }
 
-/// The message when too many voters are missing to elect a leader.
+/// Builds the status message for a cluster that has too few voters left to elect a leader.
 pub(super) fn quorum_lost(lost: &QuorumLost) -> Said {
     Said {
         reason: Reason::QuorumLost,

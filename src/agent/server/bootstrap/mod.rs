@@ -42,8 +42,8 @@ pub(crate) use ledger::{LedgerStore, RECORD};
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 /// Interval at which the bootstrap loop reconsiders its next step if nothing wakes it earlier.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a server with the `-bootstrap` flag searches its `retry_join` entries for an existing
-/// cluster before it goes ahead.
+/// How long a server started with `-bootstrap` looks for an existing cluster through `retry_join`.
+/// After that, it creates its own cluster.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
@@ -138,8 +138,8 @@ impl BootstrapDriver {
         );
     }
 
-    /// Waits for raft's first write, then removes the marker file that permits an empty raft log.
-    /// From then on, an empty log at startup means that the log was lost.
+    /// Removes the marker file that says the raft log is still new, as soon as raft first writes to
+    /// disk. From then on, an empty log at startup means that data was lost.
     async fn clear_marker_on_first_write(&self) {
         self.deps.raft.has_spoken().await;
         if let Err(error) = self
@@ -250,14 +250,15 @@ impl BootstrapDriver {
         let members = proposal.members.iter().map(round::as_voter).collect();
         let raft = &self.deps.raft;
         raft.initialize(members).await?;
-        // Wait until raft's status shows the entry. Otherwise the next decision would be to
-        // initialize raft again.
+        // Wait until raft's status shows the first log entry. Otherwise the bootstrap loop would
+        // see an empty log and initialize raft again.
         let mut status = raft.watch_status();
         let shown = status.wait_for(|status| status.last_log.is_some()).await;
         shown.map(drop).map_err(BootstrapError::Raft)
     }
 
-    /// Restarts the agent, which then deletes the raft state before starting raft.
+    /// Restarts the agent after a failed bootstrap. The leftover raft state is deleted during
+    /// startup.
     async fn wipe(&self, cluster: ClusterId) {
         warn!(target: "agent.server", cluster_id = %cluster,
             "the bootstrap proposal failed; restarting with empty raft state");
@@ -337,8 +338,9 @@ impl BootstrapDriver {
         });
     }
 
-    /// Publishes `said`, the reason why the bootstrap cannot proceed. Then sleeps until something
-    /// may have changed. Any change since the last call to `Events::mark` ends the sleep.
+    /// Publishes `said`, the reason why the bootstrap cannot proceed, then sleeps until it is worth
+    /// trying again. Returns immediately if an input has changed since `Events::mark` was last
+    /// called.
     async fn wait(&self, said: Said, events: &mut Events) {
         self.publish_status(said);
         tokio::select! {

@@ -21,12 +21,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for a new leader before reporting voters as missing. This is enough for three
 /// elections.
 ///
-/// The first report may be incomplete, because gossip takes about 5 s to detect that the old leader
-/// is dead. That still meets the goal of explaining an outage within 10 s.
+/// Gossip takes about 5 s to detect a dead leader, so the first report may not list that leader
+/// yet. An operator still gets the full explanation within the target of 10 s.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 impl BootstrapDriver {
-    /// Reports why there is no leader whenever the cluster loses it. Runs until raft shuts down.
+    /// Whenever the cluster has no leader, publishes a status message that explains why. Runs until
+    /// raft shuts down.
     pub(super) async fn watch_quorum(&self, cluster: ClusterId) {
         let mut view = self.deps.raft_view.clone();
         while until(&mut view, |view| view.leader.is_none()).await {

@@ -1,4 +1,5 @@
-//! Server health as the leader sees it, for `/v1/operator/autopilot/health`.
+//! Reports the health of each server as the leader sees it. `/v1/operator/autopilot/health` serves
+//! this report.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +67,7 @@ impl Health {
         });
     }
 
-    /// Clears the report when this server loses leadership.
+    /// Clears the server health report. Call this when this server loses leadership.
     pub(crate) fn forget(&self) {
         self.report.send_replace(AutopilotReport::default());
     }

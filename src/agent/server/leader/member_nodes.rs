@@ -26,7 +26,8 @@ pub(crate) struct MemberNodes {
 }
 
 impl MemberNodes {
-    /// Registers all missing or outdated member entries in the catalogue, in one log entry.
+    /// Updates the catalogue for each gossip member whose record is missing or outdated. All
+    /// updates go into a single raft write.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;

@@ -226,7 +226,8 @@ impl Reconciler {
         }
     }
 
-    /// The name of a server in the raft configuration, for the log: operators do not know raft ids.
+    /// Looks up a server's node name in the raft configuration. Log messages use names because
+    /// operators do not recognise raft ids.
     fn name_of(&self, raft_id: RaftId) -> Option<String> {
         let status = self.raft.status();
         status.peer(raft_id).map(|entry| entry.peer.name.clone())

@@ -64,8 +64,8 @@ impl StaleNodes {
         }
     }
 
-    /// Records which nodes are missing from the member list. A node's timer is reset when it
-    /// reappears.
+    /// Tracks how long each of `nodes` has been missing from the gossip member list. If a node
+    /// reappears, its absence is forgotten.
     fn observe(
         &mut self,
         nodes: impl Iterator<Item = NodeId>,

@@ -13,8 +13,8 @@ const RAFT: &str = "raft";
 /// Extension of the agent's state files. They are small, so all of them are copied.
 const RECORD: &str = "record";
 
-/// The files that trigger a recovery. They are excluded so that restoring the backup does not start
-/// another recovery.
+/// Files to leave out of the backup. Each of them triggers a recovery, so restoring them would
+/// start the recovery again.
 const LEFT_OUT: [&str; 2] = ["recovery.record", "peers.json"];
 
 /// Copies the raft directory and the `.record` files to the subdirectory `name`, unless that

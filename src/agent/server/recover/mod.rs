@@ -38,9 +38,9 @@ pub struct Plan {
     pub own: StoredPeer,
     /// The raft data.
     pub stored: Stored,
-    /// The directory in which the backup will be.
+    /// The directory where the recovery will store its backup.
     pub backup: PathBuf,
-    /// The new cluster id of an unfinished recovery, if there is one.
+    /// If an earlier recovery was interrupted, the cluster id that it was going to assign.
     pub begun: Option<ClusterId>,
 }
 
@@ -58,7 +58,8 @@ impl Plan {
     }
 }
 
-/// Reads the data directory of a stopped server, and changes nothing. Does blocking I/O.
+/// Describes what a quorum recovery would do to a stopped server's data directory. Changes nothing.
+/// Does blocking I/O.
 ///
 /// # Errors
 /// See [`RecoverError`]: an agent uses the directory, or there is nothing to recover.
@@ -92,7 +93,8 @@ pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
         error: Box::new(error),
         left: match (was_begun, record.exists()) {
             (true, _) => Left::Earlier,
-            // `begin` failed, but its write of the recovery record still reached the disk.
+            // `begin` failed after it had already created the file that marks a recovery as
+            // started.
             (false, true) => Left::Begun {
                 asking: vec![record],
             },
@@ -141,8 +143,8 @@ impl Survey {
         own.ok_or(RecoverError::NotAPeer { id: self.raft_id })
     }
 
-    /// The directory of the backup. The name contains the log's position, so a later recovery gets
-    /// another directory.
+    /// Returns the name of the backup directory. The name includes the last raft log index, so that
+    /// a later recovery gets its own backup.
     fn backup_name(&self) -> String {
         let last = self.stored.last.map_or(0, |(index, _)| index);
         format!("recovery-backup-{}-{last}", self.cluster)
@@ -171,10 +173,9 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let raft_id = load_raft_id(dir, path)?;
     let ledger = load_ledger(dir)?;
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
-    // Determine whether the cluster was ever formed. The stored bootstrap state (`ledger`) may not
-    // say so, if the process crashed right after raft's first commit. So also check raft's data for
-    // a commit, or for any entry after the initial one. Only a leader writes such an entry, and it
-    // may have acknowledged the write.
+    // Check whether the cluster was ever formed. `ledger` normally records this, but a crash right
+    // after raft's first commit can leave it outdated. So check the raft log too. Any entry past
+    // index 0 counts, because a leader wrote it and may have acknowledged it to a client.
     let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
     let cluster_exists = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
     let cluster = ledger

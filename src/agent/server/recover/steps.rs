@@ -30,11 +30,11 @@ pub enum Step {
     Cluster,
     /// Write a snapshot with the new raft configuration.
     Snapshot,
-    /// Drop the log entries that the snapshot covers. Raft's stored vote is kept.
+    /// Drop the log entries that the newly written raft snapshot includes. Keep raft's stored vote.
     Log,
     /// Remove `peers.json`, if it requested the recovery.
     File,
-    /// Remove `recovery.record`, which marks the recovery as unfinished.
+    /// Mark the recovery as finished by removing `recovery.record`.
     Close,
 }
 
@@ -94,7 +94,7 @@ impl Recovery {
     /// # Errors
     /// See [`RecoverError`].
     pub fn begin(path: &Path) -> Result<Self, RecoverError> {
-        // Inspect first: opening would create a missing directory.
+        // Check that the directory exists, because `DataDir::open` would create it.
         drop(DataDir::inspect(path).map_err(RecoverError::opening)?);
         let dir = DataDir::open(path).map_err(RecoverError::opening)?;
         if let Some(begun) = Self::resume(&dir, path)? {
@@ -160,8 +160,8 @@ impl Recovery {
     /// See [`RecoverError`]; repeat the step then.
     pub fn step(&self, step: Step) -> Result<(), RecoverError> {
         let done = self.carry_out(step);
-        // Restore file ownership even after an error. This run may be root's, while the next
-        // attempt may run under the agent's own account.
+        // Restore file ownership even after an error. If root runs this attempt, a retry under the
+        // agent's own account must still be able to use the files.
         let given = backup::restore_ownership(&self.path, &self.intent.backup);
         done.and(given)
     }

@@ -64,7 +64,7 @@ struct Entry {
     non_voter: bool,
 }
 
-/// Removes a `peers.json` that was there before the first start. Does blocking I/O.
+/// Deletes `peers.json` if this server has never run before. Does blocking I/O.
 pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError> {
     if info_file(path).exists() || !file(path).exists() {
         return Ok(());
@@ -225,9 +225,11 @@ fn configuration(entries: Vec<Entry>, stored: &Stored) -> Result<Vec<StoredPeer>
     Ok(peers)
 }
 
-/// Finds a server in the last raft configuration by raft id, or by node id if that is unique.
-/// Unknown ids are rejected, because a mistyped id would create a voter that never responds. New
-/// servers join on their own once there is a leader.
+/// Looks up an `id` from `peers.json` in the stored raft configuration. It may be a raft id, or a
+/// node id that matches exactly one server.
+///
+/// Unknown ids are rejected, because a typo would create a voter that never responds. New servers
+/// need not be listed: they join automatically once there is a leader.
 fn resolve<'a>(id: &str, stored: &'a Stored) -> Result<&'a StoredPeer, RecoverError> {
     let id = id.trim().to_ascii_lowercase();
     let by_raft = stored.peers.iter().find(|peer| peer.id.to_string() == id);
