@@ -257,7 +257,7 @@ fn too_few_blank(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Waits if it is another server's turn to propose the cluster. Among the servers with
+/// Waits if another server is supposed to propose the cluster. Among the servers with
 /// `bootstrap_expect`, the server with the lowest node id proposes (rule 6 of
 /// `src/docs/one-cluster.md`).
 fn stand_by(view: &View) -> Option<Decision> {

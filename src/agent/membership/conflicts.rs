@@ -22,7 +22,7 @@ use crate::why::Said;
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
 /// If this agent refuses another agent's join just once, it reports the conflict for this long. The
-/// time is short so that the report clears soon after an operator stops the other agent.
+/// time is short because the report must clear within 10 s of an operator stopping the other agent.
 const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
 /// After refusing another agent's join, this agent reports the conflict for at most this long. A

@@ -55,7 +55,7 @@ impl Step {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Intent {
     pub(super) from: ClusterId,
-    /// The new cluster id; equal to `from` if the id stays.
+    /// The cluster id after the recovery. Equals `from` if the cluster keeps its id.
     pub(super) to: ClusterId,
     /// The new raft configuration.
     pub(super) peers: Vec<StoredPeer>,
@@ -71,7 +71,7 @@ pub(super) struct Intent {
 pub struct Done {
     /// The old cluster id.
     pub from: ClusterId,
-    /// The new cluster id; equal to `from` if the id stays.
+    /// The cluster id after the recovery. Equals `from` if the cluster keeps its id.
     pub to: ClusterId,
     /// The directory with the backup.
     pub backup: PathBuf,
