@@ -13,8 +13,8 @@ use crate::grammar::is_plain;
 /// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
 
-/// The longest retry delay that is honoured when an API asks for one. Azure asks for 20 minutes.
-/// Without a cap, a single response could stall an agent for a day.
+/// The upper limit on a retry delay requested by an API. Without it, one response could stall an
+/// agent for a day. The limit is above the 20 minutes that Azure requests.
 const PAUSE_MAX: Duration = Duration::from_mins(30);
 
 /// The key for the HTTP status in `ResolveError::context`. The entry exists only if the API
@@ -65,7 +65,7 @@ impl Kind {
 /// Whether and when to try again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
-    /// Trying again cannot succeed before the query is changed.
+    /// Do not retry. The lookup will keep failing until the user changes the query.
     Never,
     /// After a delay that the caller chooses.
     Backoff,

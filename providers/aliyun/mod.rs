@@ -128,8 +128,8 @@ fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'
     }
 }
 
-/// Checks the permission to list instances with a dry run. The API reports a successful dry run
-/// with a special error code.
+/// Sends `list` as a dry run, to check that the credentials may list instances. The API reports
+/// success with a special error code.
 async fn check_permission(list: &Call<'_>) -> Result<(), ResolveError> {
     let call = list.clone().query("DryRun", "true");
     let reply = call.exchange().await?;

@@ -110,8 +110,8 @@ pub(super) fn is_permitted(reply: &Reply) -> bool {
 }
 
 impl Machine {
-    /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the tag. An
-    /// empty tag value matches any value.
+    /// Converts this machine to an [`Instance`]. Marks it as excluded if it is not running or lacks
+    /// the tag `key=value`. An empty `value` matches any value.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.tags.and_then(|tags| tags.tag).into_iter().flatten();
         let tags = tags.map(|tag| (tag.tag_key, tag.tag_value.unwrap_or_default()));

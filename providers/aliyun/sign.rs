@@ -25,7 +25,8 @@ pub(super) struct Acs3(pub(super) KeyPair);
 impl Signer for Acs3 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
         let query = canonical(&request.url);
-        // Send the query string exactly as it was signed: a space could be `+` or `%20`.
+        // Replace the query string with its signed form. The two encodings may differ: a space can
+        // be written as `+` or `%20`.
         request.url.set_query(Some(&query));
         let host = auth::host(request);
         let (hash, date, nonce) = (sha256(&request.body), rfc3339(now), nonce());
@@ -67,7 +68,7 @@ fn canonical(url: &Url) -> String {
 
 /// A string that is unique for each request.
 fn nonce() -> String {
-    // The standard library seeds `RandomState` randomly, and changes the seed each time.
+    // Get random numbers from `RandomState`, which has a different random seed for each instance.
     let part = || RandomState::new().hash_one(0_u8);
     format!("{:016x}{:016x}", part(), part())
 }

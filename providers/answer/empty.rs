@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use super::instance::shown;
 use super::{Answer, Fate, Notes};
 
-/// The message for an empty lookup lists at most this many reasons why instances were excluded,
-/// most frequent first. Three reasons fit on one or two lines.
+/// Maximum number of exclusion reasons, such as `is stopped`, shown when a lookup finds no
+/// addresses. The most frequent reasons come first. Three fit on one or two lines.
 const REASONS_MAX: usize = 3;
 
 impl Answer {
-    /// Explains to the user why the lookup returned no addresses, in a sentence without a full
-    /// stop. Returns `None` if it returned any.
+    /// Returns a message that explains why the lookup found no addresses, or `None` if it found
+    /// some. The message has no trailing full stop.
     pub fn why_empty(&self, notes: &Notes) -> Option<String> {
         if !self.contacts.is_empty() {
             return None;

@@ -12,7 +12,7 @@ use super::{Gap, Host};
 use crate::ResolveError;
 use crate::grammar::Shown;
 
-/// Messages truncate an instance's id or description to this many characters. Amazon and Azure ids
+/// Maximum length of an instance's id or description in a message, in characters. AWS and Azure ids
 /// can be 200 characters long.
 const LABEL_CHARS_MAX: usize = 300;
 
@@ -31,12 +31,12 @@ pub struct Instance {
     pub tags: BTreeMap<String, String>,
     /// All its addresses, in the vendor's order.
     pub addresses: Vec<Address>,
-    /// The port to join at, if the provider knows it.
+    /// The port that an agent connects to when joining this instance, if the provider knows it.
     pub port: Option<u16>,
     /// The API operation that returned this instance, such as `DescribeInstances`.
     pub call: &'static str,
-    /// Why the provider leaves the instance out, as a phrase such as `is stopped`; `None` if it
-    /// does not.
+    /// The reason for excluding this instance from the result, such as `is stopped`. `None` if the
+    /// provider does not exclude it.
     pub dropped: Option<String>,
 }
 
@@ -115,8 +115,8 @@ impl Address {
         Self::new(Host::Ip(ip), Some(kind))
     }
 
-    /// Creates an address when the API does not say whether it is public or private. The IP range
-    /// decides.
+    /// Creates an address that is classified as public or private by its IP range. Use this if the
+    /// cloud's API does not say which it is.
     pub const fn of(ip: IpAddr) -> Self {
         if is_private(ip) {
             Self::private(ip)
@@ -147,7 +147,8 @@ impl Address {
         }
     }
 
-    /// Adds one name or id of this address's network, for a query's `network=` to match.
+    /// Records a name or id of the network that this address is in. A query can then select the
+    /// address with `network=`.
     #[must_use]
     pub fn in_network(mut self, network: impl Into<String>) -> Self {
         self.networks.push(network.into());

@@ -21,12 +21,12 @@ pub use notes::Notes;
 
 use crate::ResolveError;
 
-/// The address of a contact, or a name that still has to be resolved.
+/// The IP address or unresolved host name of a discovered machine.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Host {
     /// An IP address.
     Ip(IpAddr),
-    /// A host name. With a dot at its end it is fully qualified, and no search list is applied.
+    /// A host name. A trailing dot makes it fully qualified, so no DNS search domain is appended.
     Name(String),
 }
 
@@ -105,7 +105,7 @@ pub enum Fate {
 /// The result of a lookup.
 #[derive(Debug, Clone, Default)]
 pub struct Answer {
-    /// The contacts, sorted; no two share host and port.
+    /// The addresses that the lookup found, sorted. Each combination of host and port appears once.
     pub contacts: Vec<Contact>,
     /// What the lookup could not read, such as a page or zone; empty if the answer is complete.
     pub gaps: Vec<Gap>,

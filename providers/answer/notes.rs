@@ -17,8 +17,8 @@ struct Lines {
 }
 
 impl Notes {
-    /// Returns where the provider searched when the query named no region or project. An entry
-    /// looks like `region eu-west-1 (from the instance)`.
+    /// Returns the default regions or projects that the provider searched because the query named
+    /// none. An example is `region eu-west-1 (from the instance)`.
     pub fn places(&self) -> Vec<String> {
         self.lines().places.clone()
     }

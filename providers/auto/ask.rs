@@ -1,4 +1,5 @@
-//! Converts `provider=auto` to an ordinary query of the cloud's provider, and runs it.
+//! Translates `provider=auto` to a query for the detected cloud, such as `provider=aws ...`, and
+//! runs that query.
 
 use super::NAME;
 use super::own::ThisMachine;
@@ -37,8 +38,8 @@ pub(super) fn query(
     query.map_err(|error| ResolveError::query(NAME, error))
 }
 
-/// Runs `query`, which replaces `provider=auto`, and adds the instances to `seen`. Their addresses
-/// are filtered by the rules of the provider that `query` names, such as `aws`.
+/// Runs the cloud-specific query that `provider=auto` generated, such as `provider=aws ...`. Adds
+/// the instances to `seen`, and filters their addresses by that provider's rules.
 pub(super) async fn run(
     lookup: Lookup<'_>,
     query: &Query,
@@ -74,7 +75,7 @@ fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
     }
 }
 
-/// Returns the value of this machine's tag `key`, in which the cloud stores the machine's group.
+/// Reads this machine's instance group from the machine's tag `key`.
 ///
 /// Lists all machines that have the tag, then finds this machine among them. `any` is the wildcard
 /// that matches every tag value.

@@ -162,8 +162,9 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     let query = ask::query(lookup, cloud, &own, pairs)?;
     lookup.io.step(&format!("asks {query}"));
     ask::run(lookup, &query, seen).await?;
-    // Sanity check: the result should include this machine. Skip the check if the query searches
-    // for a tag that this machine may not have, as when a client looks for servers.
+    // As a sanity check, require this machine to appear in the result. Skip the check if this
+    // machine might lack the queried tag, for example if it is a client searching for
+    // `role=server`.
     let must_be_there = tag.is_none() || own.has_tag;
     if must_be_there && seen.gaps.is_empty() && !own.is_among(&seen.instances) {
         let count = seen.instances.len();

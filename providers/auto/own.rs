@@ -21,7 +21,7 @@ const AWS_GROUP: &str = "aws:autoscaling:groupName";
 /// This machine's identity, location and group.
 #[derive(Debug, Default)]
 pub(super) struct ThisMachine {
-    /// The machine's id, as the cloud's provider reports it.
+    /// The machine's id, in the form that appears in lookup results.
     pub(super) id: Option<String>,
     /// The machine's name. Identifies the machine in a lookup's results if its id is unknown.
     pub(super) name: Option<String>,
@@ -38,13 +38,13 @@ pub(super) struct ThisMachine {
 /// How to find the other members of this machine's instance group, such as an Auto Scaling group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Group {
-    /// The cloud's provider finds the group by the id of this machine.
+    /// Pass this machine's id to the provider, which finds the group that contains it.
     #[default]
     ById,
-    /// A provider query with these `key=value` pairs lists the instance group.
+    /// List the group's members by running a query with these `key=value` pairs.
     Of(Pairs),
-    /// The members all have the same value for one tag. The first field is the tag's name. The
-    /// second is the wildcard that matches any tag value in a query.
+    /// All machines in the group share the same value for a tag. Holds the tag's name, and the
+    /// wildcard that a query uses to match any value.
     Tagged(&'static str, &'static str),
 }
 
@@ -85,8 +85,9 @@ pub(super) async fn read(
     cloud: Cloud,
     tag: Option<[&str; 2]>,
 ) -> Result<ThisMachine, ResolveError> {
-    // Format the query's tag as `key:value`, to look for it in this machine's metadata. Skip
-    // UpCloud: its metadata lists tags, whereas `provider=upcloud` selects machines by label.
+    // Format the queried tag as `key:value`, to compare it with the tags in this machine's
+    // metadata. Skip UpCloud, where labels and tags are different things: queries match labels, but
+    // the metadata lists tags.
     let word = tag
         .filter(|_| cloud != Cloud::UpCloud)
         .map(|[key, value]| format!("{key}:{value}"));
@@ -115,8 +116,7 @@ pub(super) async fn read(
     }
 }
 
-/// Reads the machine's id and region. `key` is what the provider calls a region in its queries,
-/// such as `region`.
+/// Reads this machine's id and region. `key` is the query key that selects a region in this cloud.
 async fn id_and_region(
     metadata: &Metadata<'_>,
     key: &'static str,
@@ -301,8 +301,8 @@ async fn json(
     })
 }
 
-/// The cloud that cloud-init detected. It is used only in error messages, because a machine image
-/// may contain a stale copy of cloud-init's file.
+/// Returns the name of the cloud that cloud-init detected. Use it only in error messages: it may be
+/// stale if cloud-init's data was baked into the machine image.
 pub(super) async fn cloud_init_name(lookup: Lookup<'_>) -> Option<String> {
     let text = file(lookup, "/run/cloud-init/instance-data.json").await?;
     let document: Value = serde_json::from_str(&text).ok()?;

@@ -13,7 +13,8 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMach
     let variables = lookup.io.environment();
     let host = variables.value("HOSTNAME");
     if !is_tagged && let Some((ip, name)) = host.as_deref().and_then(|host| service(&hosts, host)) {
-        // The trailing dot bypasses the DNS search list, which includes the node's domains.
+        // Append a dot to make the name fully qualified. Otherwise the resolver could try the
+        // search domains that the pod inherits from its Kubernetes node.
         let pairs = vec![("provider", "dns".to_owned()), ("name", format!("{name}."))];
         return Ok(ThisMachine {
             ip: Some(ip),

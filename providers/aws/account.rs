@@ -19,8 +19,8 @@ use super::settings::{Role, Settings};
 use super::transport::Transport;
 use super::{NAME, default_region, role};
 
-/// The SDK's credential chain gets a third of the lookup's remaining time, because the metadata
-/// service may never respond.
+/// Limits the AWS SDK's search for credentials to a third of the lookup's remaining time. The
+/// search asks the EC2 metadata service, which may never respond.
 const TIMEOUT_DIVISOR: u32 = 3;
 
 /// Pins the AWS SDK's default behaviour to the version that this code was written for.
@@ -150,7 +150,8 @@ async fn from_process(
     with_timeout(transport, Box::pin(loader.load())).await
 }
 
-/// Runs a step of the SDK's credential chain, which may hang on the metadata service.
+/// Runs one step of loading AWS credentials with a timeout, because the EC2 metadata service may
+/// never respond.
 async fn with_timeout<T>(
     transport: &Transport,
     step: impl Future<Output = T>,

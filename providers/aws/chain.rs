@@ -49,7 +49,7 @@ const NO_TOKEN: &str = "none";
 /// The environment variable that forbids metadata requests without a token (`IMDSv1`).
 const ONLY_WITH_TOKEN: &str = "AWS_EC2_METADATA_V1_DISABLED";
 
-/// The HTTP client for the SDK's credential chain. It does not retry.
+/// The HTTP client that the AWS SDK uses to fetch credentials. It does not retry.
 #[derive(Debug, Clone)]
 pub(super) struct Chain {
     transport: Transport,
@@ -76,8 +76,8 @@ impl Chain {
         if request.url.path() != TOKEN_PATH || is_strict {
             let outcome = self.once(request).await;
             let has_timed_out = match &outcome {
-                // Count this 401 as a timeout: the metadata service requires a token, but its
-                // response to the earlier token request never arrived.
+                // Treat a 401 as a timeout if this client failed to get an `IMDSv2` token. The
+                // metadata service requires a token, so its token response must have been lost.
                 Ok(reply) => reply.status == 401 && self.transport.lacks_token(),
                 Err(error) => error.is_timeout(),
             };

@@ -11,8 +11,8 @@ use aws_smithy_async::time::TimeSource;
 
 use crate::{Io, Reply};
 
-/// The smallest clock skew that can explain a refused signature. The value is that of Amazon's
-/// libraries.
+/// The minimum clock skew that is corrected after AWS rejects a request. Amazon's libraries use the
+/// same threshold.
 const SKEW_MIN: Duration = Duration::from_mins(4);
 
 /// How far AWS's clock is ahead of or behind the local clock. At least one field is zero.

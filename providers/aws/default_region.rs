@@ -18,15 +18,16 @@ use super::failure::HOP_LIMIT_HINT;
 use super::transport::Transport;
 use super::{NAME, task};
 
-/// Timeout for the instance's metadata service. A read takes milliseconds, or two seconds if the
-/// `IMDSv2` token request goes unanswered (see [`super::chain`]).
+/// Timeout for reading the region from the EC2 metadata service. This normally takes milliseconds,
+/// but takes two seconds if the initial `IMDSv2` token request times out (see [`super::chain`]).
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The environment variables from which AWS tools read the region, in order of precedence.
 const VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-/// Variables that identify an EKS pod with an IAM role. EKS also sets the region variables in these
-/// pods. The metadata service is then skipped, because many clusters block it.
+/// Environment variables that mark an EKS pod with an IAM role. Such a pod takes its region from
+/// the environment, where EKS puts it. It avoids the EC2 metadata service, which many clusters
+/// block.
 const POD: [&str; 2] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
@@ -35,7 +36,8 @@ const POD: [&str; 2] = [
 /// A region's name, and where that name was found, for use in messages.
 pub(super) type Found = (String, &'static str);
 
-/// Tries the ECS task, the instance, the environment and the profile, in that order.
+/// Finds the default AWS region. Tries ECS task metadata, EC2 instance metadata, environment
+/// variables and the AWS profile, in that order.
 pub(super) async fn find(
     transport: &Transport,
     config: &ProviderConfig,

@@ -1,7 +1,7 @@
 //! Reads every page of `DescribeInstances` in one region.
 //!
-//! go-discover makes one call without a page size, which EC2 answers slowly or not at all in large
-//! accounts.
+//! This module requests a fixed page size. go-discover requests all instances at once, which is
+//! slow or fails in large accounts.
 
 use std::collections::HashSet;
 

@@ -26,8 +26,8 @@ pub(super) fn malformed(operation: &'static str, what: &str) -> ResolveError {
     ResolveError::new(Kind::Answer, NAME, operation).with("reply", what)
 }
 
-/// Converts the error of an SDK call. Returns this crate's own error if the request failed, or else
-/// an error saying that the SDK could not parse the response.
+/// Converts an AWS SDK error to a `ResolveError`. If the SDK merely wrapped a `ResolveError` from
+/// this crate, returns that inner error.
 pub(super) fn call<E: Error + Send + Sync + 'static>(
     operation: &'static str,
     error: &SdkError<E, HttpResponse>,
@@ -43,15 +43,15 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
     ResolveError::new(kind, NAME, operation).with("cause", &causes(error))
 }
 
-/// Converts a failure of the SDK's credential chain, distinguishing missing credentials from a
-/// timeout or an outage.
+/// Converts an error from the AWS SDK's search for credentials. Distinguishes missing credentials
+/// from a timeout or an outage.
 pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) -> ResolveError {
     let failed = |kind| ResolveError::new(kind, NAME, LOAD).with("cause", &causes(error));
     if has_timed_out {
         return failed(Kind::Timeout).with("hint", HOP_LIMIT_HINT);
     }
-    // An HTTP error means an outage, not missing credentials: using a web identity or a profile's
-    // role requires a request to AWS.
+    // Loading credentials can require a request to AWS, for a web identity or a profile's role. If
+    // that request could not be completed, report an outage instead of missing credentials.
     if chain(error).any(<dyn Error>::is::<HttpError>) {
         return failed(Kind::Unavailable);
     }

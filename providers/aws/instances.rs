@@ -71,8 +71,8 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
     Ok(instance.drop_because(why))
 }
 
-/// Collects an instance's addresses, primary ones first. Secondary IPv4 addresses are used only if
-/// `network=` selects them. That restriction does not apply to IPv6, which has no primary address.
+/// Collects an EC2 instance's addresses, primary addresses first. A secondary IPv4 address is used
+/// only if the query selects it with `network=`. IPv6 addresses never count as secondary.
 fn addresses(
     machine: &Machine,
     id: &str,

@@ -13,8 +13,8 @@ use super::settings::{Service, Settings};
 use super::transport::Transport;
 use super::{ec2, ecs};
 
-/// The timeout for each region of a multi-region lookup, in tenths of the remaining time. A region
-/// must time out before the whole lookup does, or its more specific error would be lost.
+/// Limits each region of a multi-region lookup to 90% of the remaining time. A slow region then
+/// reports a specific error before the whole lookup times out.
 const TIMEOUT_TENTHS: u32 = 9;
 
 /// Everything needed to search one region.

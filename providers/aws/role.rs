@@ -19,8 +19,8 @@ use super::truncation::EndsWith;
 
 const OPERATION: &str = "AssumeRole";
 
-/// Assumes the role and returns its credentials. The caller's own credentials are used only to sign
-/// the `AssumeRole` request.
+/// Assumes an IAM role and returns the role's credentials. `source` is used only to sign the
+/// `AssumeRole` request.
 pub(super) async fn assume(
     transport: &Transport,
     shared: &SdkConfig,

@@ -164,9 +164,11 @@ fn regions(list: Option<&str>, is_amazon: bool) -> Result<Vec<String>, QueryErro
     Ok(regions)
 }
 
-/// Checks a region's name, which becomes part of a host name. AWS region names end at their first
-/// number, so `eu-west-1a` and `us-west-2-lax-1a` are rejected as zones. That rule is skipped for a
-/// custom endpoint, because EC2-compatible clouds name their regions freely.
+/// Checks that a region name is safe to use in a host name.
+///
+/// If `is_amazon` is set, also rejects zone names such as `eu-west-1a` and `us-west-2-lax-1a`: a
+/// region name has nothing after its first number. Other EC2-compatible clouds are exempt, because
+/// they name regions freely.
 fn check_region(region: &str, is_amazon: bool) -> Result<String, QueryError> {
     let is_label = region.len() <= REGION_CHARS_MAX
         && region.starts_with(|c: char| c.is_ascii_alphabetic())

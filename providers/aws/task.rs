@@ -15,7 +15,7 @@ const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
 
 const OPERATION: &str = "get the ECS task's region";
 
-/// The timeout for the task metadata request is the lookup's remaining time divided by this number.
+/// A request for the ECS task's metadata may take a third of the lookup's remaining time.
 const TIMEOUT_DIVISOR: u32 = 3;
 
 #[derive(Debug, Deserialize)]

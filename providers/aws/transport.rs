@@ -32,9 +32,9 @@ pub(super) struct Transport {
     query: Query,
     io: Io,
     limits: Limits,
-    /// The deadline of the lookup, or of one region or cluster, in terms of `Clock::elapsed`.
+    /// The deadline for all requests through this transport, as a value of `Clock::elapsed`.
     until: Duration,
-    /// Whether a request of the credential chain timed out.
+    /// Whether a request timed out while the AWS SDK searched for credentials.
     has_timed_out: Arc<AtomicBool>,
     /// Whether the instance's metadata service failed to issue an `IMDSv2` token.
     lacks_token: Arc<AtomicBool>,
@@ -68,13 +68,13 @@ impl Transport {
         self.until.saturating_sub(self.io.clock().elapsed())
     }
 
-    /// Records that a request of the credential chain timed out.
+    /// Records that a request timed out while the AWS SDK searched for credentials.
     pub(super) fn note_timeout(&self) {
         self.has_timed_out.store(true, Ordering::Relaxed);
     }
 
-    /// Whether a request of the credential chain timed out. The chain itself does not report this:
-    /// it only reports that it found no credentials.
+    /// Returns `true` if a request timed out while the AWS SDK searched for credentials. The SDK
+    /// hides such timeouts and reports only that it found no credentials.
     pub(super) fn has_timed_out(&self) -> bool {
         self.has_timed_out.load(Ordering::Relaxed)
     }
@@ -132,7 +132,7 @@ impl Transport {
         }
     }
 
-    /// The SDK's HTTP client for its credential chain.
+    /// Returns the HTTP client that the AWS SDK uses while it searches for credentials.
     pub(super) fn chain(&self) -> chain::Chain {
         chain::Chain::new(self.clone())
     }

@@ -33,8 +33,8 @@ const ARC_PROGRAM: &str = "/opt/azcmagent/bin/himds";
 /// The default address of Azure Arc's local token service.
 const ARC_ENDPOINT: &str = "http://127.0.0.1:40342/metadata/identity/oauth2/token";
 
-/// The only directory from which Azure Arc keys are read. The key's path comes from an HTTP
-/// response, which could be forged.
+/// The directory that an Azure Arc key file must be in. An HTTP response names the file, so without
+/// this restriction a forged response could request any local file.
 const ARC_KEYS: &str = "/var/opt/azcmagent/tokens";
 
 /// Maximum size of an Azure Arc key file, as in Microsoft's libraries.
@@ -45,14 +45,15 @@ const ARC_KEY_BYTES_MAX: usize = 4 << 10;
 enum Service {
     /// The metadata service of a machine in Azure.
     Machine(Url),
-    /// The token endpoint of a hosted service such as App Service, and the secret from
-    /// `IDENTITY_HEADER`.
+    /// A hosted platform such as App Service. Holds the token URL and the secret from the
+    /// `IDENTITY_HEADER` environment variable.
     Hosted(Url, Secret),
     /// Azure Arc on a server outside Azure.
     Arc(Url),
 }
 
-/// The token of the machine's or service's managed identity.
+/// Fetches an access token for the managed identity of the Azure VM or service that this program
+/// runs on.
 pub(super) async fn token(
     rest: &Rest<'_>,
     cloud: Cloud,
@@ -61,8 +62,8 @@ pub(super) async fn token(
     let service = service(rest).await?;
     let resource = format!("{}/", cloud.manager);
     let token = match request(rest, &service, &resource, client).await {
-        // Retry without the client id, which may belong to an application whose secret is missing
-        // and not to a managed identity. go-discover ignores the id in that case.
+        // Retry without the client id, as go-discover would ignore it. The id may not name a
+        // managed identity at all: the user may have set an application's id but no secret.
         Err(error) if error.kind() == Kind::Credentials && client.is_some() => {
             request(rest, &service, &resource, None).await
         }
@@ -132,7 +133,8 @@ async fn request(
         Service::Arc(url) => (url, "2020-06-01"),
     };
     let mut query = vec![("api-version", version), ("resource", resource)];
-    // Omit the client id for Arc, which has only the system-assigned identity.
+    // Omit the client id on Azure Arc. The id selects a user-assigned identity, and Arc supports
+    // only the system-assigned one.
     let client = client.filter(|_| !matches!(service, Service::Arc(_)));
     query.extend(client.map(|client| ("client_id", client)));
     let server = rest.at(&url.origin().ascii_serialization())?.direct();
@@ -183,8 +185,8 @@ async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveErro
     Ok(Secret::new(format!("Basic {}", key.trim())))
 }
 
-/// Classifies a response. The service responds with 404 and 410 while it starts, and 400 for an
-/// identity that does not exist.
+/// Maps a response from Azure's managed identity service to an error kind. The service returns 404
+/// or 410 while it is starting. It returns 400 if the identity does not exist.
 fn judge(reply: &Reply) -> Option<Kind> {
     match reply.status {
         400 | 401 | 403 => Some(Kind::Credentials),

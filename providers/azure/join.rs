@@ -50,7 +50,8 @@ impl Found {
         }
     }
 
-    /// Whether any interface has the tag. go-discover matches only interface tags.
+    /// Returns `true` if any network interface has the wanted tag. Like go-discover, this ignores
+    /// tags on the VMs themselves.
     pub(super) fn has_tagged_nic(&self, wanted: &Wanted) -> bool {
         self.nics.iter().any(|nic| nic_has_tag(nic, wanted))
     }
@@ -73,8 +74,8 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<(), ResolveError> {
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
-    // Include machines for which no interface was found. Skip this when searching a resource group
-    // by tag, because `machines` then also contains the machines of other groups.
+    // Also include machines that have no known network interface. The exception is a tag search
+    // within one resource group, where `machines` also holds machines from outside that group.
     if is_of_set || settings.group.is_none() {
         let ids = found.machines.keys().cloned();
         groups.extend(ids.map(|id| (id, Vec::new())));
@@ -104,8 +105,8 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
     Ok(())
 }
 
-/// Builds an instance, still without addresses. If the machine could not be read, its id, name and
-/// state are inferred from its interfaces.
+/// Builds an instance without addresses. If `machine` is `None`, infers the id, name and power
+/// state from the network interfaces.
 fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
     let machine = machine.cloned().unwrap_or_default();
     let of = |nic: &Nic| {
@@ -137,8 +138,8 @@ fn has_tag(tags: &BTreeMap<String, String>, wanted: &Wanted) -> bool {
     }
 }
 
-/// Adds the addresses and tags of the interfaces. Returns whether the machine or any interface
-/// matches the query.
+/// Copies the addresses and tags of `nics` to `instance`. Returns whether the machine or any of its
+/// network interfaces matches the query.
 fn add_nics(
     nics: &[Nic],
     settings: &Settings,
@@ -196,7 +197,8 @@ fn add_addresses(
     Ok(())
 }
 
-/// Ids and names of a subnet and its network.
+/// Returns the strings that `network=` can match for `subnet`: the id and name of the subnet, and
+/// the id and name of its virtual network.
 fn networks(subnet: &str) -> Vec<String> {
     let network = subnet.rsplit_once("/subnets/").map(|(network, _)| network);
     let ids = std::iter::once(subnet).chain(network);

@@ -20,7 +20,8 @@ const IN_SET: &str = "virtual machines of a scale set, list";
 
 const GET_SET: &str = "virtual machine scale sets, get";
 
-/// The API version that the SDK uses, for the one request that this module builds by hand.
+/// The compute API version for the one request that bypasses the Azure SDK. It matches the version
+/// that the SDK uses.
 const VERSION: &str = "2024-07-01";
 
 /// Machines by lowercase id. Azure's APIs capitalise the same id inconsistently.
@@ -38,8 +39,8 @@ impl Page for models::VirtualMachineScaleSetVmListResult {
     }
 }
 
-/// Error codes for a scale set or resource group that does not exist. A subscription that does not
-/// exist, or that the credentials cannot see, also has status 404, but another code.
+/// Azure's error codes for a missing scale set or resource group. Status 404 alone is ambiguous:
+/// Azure also returns it for a missing or inaccessible subscription.
 const ABSENT: [&str; 2] = ["ResourceNotFound", "ResourceGroupNotFound"];
 
 /// Whether the error means that the subscription does not have the scale set or resource group.
@@ -92,9 +93,10 @@ pub(super) async fn add_power(
     .await
 }
 
-/// Records a compute API error, which marks the result as incomplete. Credentials set up for
-/// go-discover may only be able to read network interfaces. A permission error is therefore ignored
-/// if the interfaces alone gave a match (`has_nic_match`).
+/// Marks the result as incomplete after a request to Azure's compute API failed.
+///
+/// Ignores a permission error if a network interface already matched the query (`has_nic_match`).
+/// Credentials created for go-discover may lack permission to read anything but interfaces.
 pub(super) fn record_error(
     part: String,
     error: ResolveError,
@@ -146,7 +148,8 @@ pub(super) async fn of_set(
     }
     let nics = format!("{path}/networkInterfaces");
     let nics = nics::list(session, &nics, nics::SET_VERSION, seen).await?;
-    // Only scale sets in uniform mode list interfaces, so finding any rules out flexible mode.
+    // If the scale set lists any network interfaces, it is in uniform orchestration mode. Flexible
+    // scale sets list none.
     let has_nics = !nics.is_empty();
     let mut found = Found::new(nics, format!("{path}/publicipaddresses"));
     let error = match of_uniform(&session.share(2), subscription, group, set).await {

@@ -128,8 +128,9 @@ async fn subscription(
     join::add(found, settings, seen)
 }
 
-/// Fetches the network interfaces and machines for a search by tag. Listing the machines gets only
-/// half of the remaining time, so that tagged interfaces can still be returned if it times out.
+/// Fetches network interfaces and VMs, since the queried tag can be on either. Listing the VMs may
+/// use only half of the remaining time. If that times out, the lookup can still return the tagged
+/// interfaces.
 async fn tagged(
     session: &Session,
     settings: &Settings,

@@ -1,5 +1,5 @@
-//! Lists network interfaces and public addresses with plain REST calls. Azure's network SDK crate
-//! is larger than everything else together, and only two of its operations are needed.
+//! Lists network interfaces and public addresses with plain REST calls. This avoids depending on
+//! Azure's very large network SDK crate for just two operations.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use super::session::Session;
 const INTERFACES: &str = "network interfaces, list";
 const PUBLIC: &str = "public addresses, list";
 
-/// The API version for interfaces of ordinary machines.
+/// The API version used to list network interfaces, except those of uniform scale sets.
 pub(super) const VERSION: &str = "2024-03-01";
 
 /// The only API version that lists the interfaces of uniform scale sets.

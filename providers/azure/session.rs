@@ -49,13 +49,13 @@ impl Session {
         }
     }
 
-    /// Returns a clone whose timeout is the remaining time divided by `of`.
+    /// Returns a clone with a fraction of the remaining time. For example, `share(2)` gets half.
     pub(super) fn share(&self, of: u32) -> Self {
         self.within(self.left() / of.max(1))
     }
 
-    /// Returns a clone whose timeout is 90 % of the remaining time. A request must time out before
-    /// the whole lookup does, or its more specific error would be lost.
+    /// Returns a clone whose timeout is 90% of the remaining time. A slow request then reports a
+    /// specific error before the whole lookup times out.
     pub(super) fn with_margin(&self) -> Self {
         self.within(self.left() / 10 * 9)
     }
@@ -88,8 +88,8 @@ impl Session {
         self.token(None).await.map(drop)
     }
 
-    /// Returns the cached token. Fetches a new one if none is cached or the cached one equals
-    /// `refused`, a token that the API has just rejected.
+    /// Returns an access token, from the cache if possible. If the API has just rejected a token,
+    /// pass it as `refused` so that it is not reused.
     async fn token(&self, refused: Option<&Secret>) -> Result<Secret, ResolveError> {
         let mut kept = self.cache.token.lock().await;
         let is_good = |kept: &&Secret| refused.is_none_or(|bad| bad.reveal() != kept.reveal());
@@ -101,7 +101,7 @@ impl Session {
         Ok(token)
     }
 
-    /// The URL of a resource, for one version of the API.
+    /// Builds the URL for the resource at `path`, requesting API version `version`.
     pub(super) async fn url(&self, path: &str, version: &str) -> Result<Url, ResolveError> {
         let rest = self.rest().await?;
         let call = rest.get("find the endpoint", path);
@@ -144,7 +144,8 @@ impl Session {
         url: &Url,
         token: &Secret,
     ) -> Result<Reply, ResolveError> {
-        // Lift the page limit, which callers enforce. `Pages` below only checks the URL's origin.
+        // Use `Pages` only to check that `url` has the API's origin. Disable its page limit,
+        // because the callers count pages themselves.
         let mut unlimited = self.clone();
         unlimited.limits.pages = usize::MAX;
         let rest = unlimited.rest().await?.with_bearer(token);

@@ -17,7 +17,8 @@ const VARIABLE: &str = "ARM_SUBSCRIPTION_ID";
 #[derive(Debug)]
 pub(super) struct Subscriptions {
     pub(super) ids: Vec<String>,
-    /// Where the ids came from, for messages; `None` if from the query.
+    /// Where the subscription ids were found, such as an environment variable. Shown to the user.
+    /// `None` if the query sets them.
     pub(super) origin: Option<&'static str>,
 }
 

@@ -1,9 +1,9 @@
 //! Makes the Azure SDK send its requests through this crate's HTTP client.
 //!
-//! On its own, the SDK would send the access token to any server that a next-page link names. It
-//! also reads responses of any size, and may log its requests. So it gets a placeholder as its
-//! token, and sends every request through [`super::session`], which adds the real token and applies
-//! limits.
+//! By default, the SDK sends the access token to whichever server a next-page link points to. It
+//! also reads responses of any size, and may log requests. This module therefore gives the SDK a
+//! dummy token and routes all requests through [`super::session`], which adds the real token and
+//! applies limits.
 
 use std::sync::Arc;
 
@@ -68,8 +68,8 @@ pub(super) async fn pages<P: Page>(
     Ok(())
 }
 
-/// Converts an SDK error. If it wraps an error from our transport, that error is returned.
-/// Otherwise the SDK failed to parse the response.
+/// Converts an Azure SDK error to a `ResolveError`. A failed request already contains one, which is
+/// unwrapped. Any other error means that the SDK could not parse the response.
 fn failure(operation: &'static str, error: Error) -> ResolveError {
     error
         .into_downcast::<ResolveError>()
@@ -114,8 +114,8 @@ impl Transport {
     async fn send(&self, request: &Request) -> Result<Vec<u8>, ResolveError> {
         let rest = self.session.rest().await?;
         let mut url = request.url().clone();
-        // Restore the path prefix of a custom endpoint, which the SDK drops. Next-page links
-        // already contain it.
+        // If a custom endpoint has a path, as in `https://host/prefix/`, the SDK drops that path.
+        // Put it back unless the URL already has it, as next-page links do.
         let before = rest.base().path();
         if !url.path().starts_with(before) {
             let path = format!("{before}{}", url.path().trim_start_matches('/'));

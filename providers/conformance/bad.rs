@@ -28,7 +28,7 @@ pub enum Bad {
     Empty,
     /// Status 200 and a login page in HTML.
     LoginPage,
-    /// Status 200 and the JSON of another API.
+    /// Status 200 with valid JSON that does not match the API's schema.
     OtherShape,
     /// Status 200 and `null`.
     Null,
@@ -40,7 +40,7 @@ pub enum Bad {
     Circle,
     /// Status 500.
     Broken,
-    /// Status 503 that asks for a delay of an hour.
+    /// Status 503 with a `Retry-After` of one hour.
     Busy,
     /// Status 401.
     Unknown,

@@ -1,4 +1,4 @@
-//! Checks that dropping a lookup leaves nothing behind.
+//! Checks that a cancelled lookup leaks no tasks or open requests.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -7,8 +7,8 @@ use std::task::Poll;
 use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject};
 
-/// The cancellation check polls a lookup at most this many times. A two-page lookup finishes
-/// sooner.
+/// Maximum number of times that the cancellation check polls a lookup. This is enough for a lookup
+/// of two pages to finish.
 const POLLS_MAX: usize = 500;
 
 /// Checks that a lookup can be cancelled at every await point. Drops the first lookup after one

@@ -6,7 +6,8 @@ use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Bad, Fault, Subject};
 use crate::{Kind, Limits};
 
-/// A foreign host planted in responses. The provider under test must never send a request to it.
+/// A host that the suite inserts into fake responses to stand for an untrusted server. The provider
+/// under test must never send a request there.
 pub(super) const ELSEWHERE: &str = "elsewhere.example";
 
 /// Runs the checks that need sample responses of a successful lookup.
@@ -85,7 +86,8 @@ async fn last_page(subject: &Subject<'_>) -> Option<Fault> {
     let rule = "a page that cannot be read is a gap or an error";
     let mut sample = subject.sample.clone();
     let next = sample.next.clone().unwrap_or_default();
-    // Remove the last page, which has no next-page link. The server then answers 404 for it.
+    // Make the fake server return 404 for the last page, by keeping only the pages that link to a
+    // next page.
     sample.pages.retain(|(_, body)| body.contains(&next));
     let server = FakeServer::new(&sample, Behavior::Good);
     match subject.ask(&subject.text, &server, LIMITS).await {

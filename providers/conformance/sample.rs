@@ -20,7 +20,8 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Sets the query, without `endpoint=`, which the suite adds.
+    /// Creates test data for a `provider=...` string. Leave out `endpoint=`: the conformance suite
+    /// adds it.
     pub fn of(query: &str) -> Self {
         Self {
             query: query.to_owned(),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::Sample;
 
-/// Reads a file with recorded answers, below the crate's directory.
+/// Reads a file of recorded API responses. `file` is relative to the crate's directory.
 fn data(file: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))

@@ -4,7 +4,7 @@ use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Fault, Subject, full_text};
 use crate::Key;
 
-/// A marker in every secret of this check. Finding it in any output means a leak.
+/// A string that every test secret contains. If it appears in any output, a secret has leaked.
 const MARK: &str = "hushhush";
 
 const RULE: &str = "a secret is never shown";

@@ -37,9 +37,8 @@ pub(super) enum Behavior {
     First(Vec<Bad>),
     /// Always answers with this body.
     Body(String),
-    /// Simulates endless pages. The first field is a response body. The second is the text in that
-    /// body that points to the next page, such as `page=2`. The server appends a request counter to
-    /// this text, so that every response points to a new page.
+    /// Simulates endless pagination. Holds a response body and its next-page marker, such as
+    /// `page=2`. The server appends a counter to the marker, so each response links to a new page.
     Numbered(String, String),
     /// Responds with status 403 and echoes the whole request in the error message.
     Repeat,

@@ -161,7 +161,8 @@ fn common(mut call: Call<'_>) -> Call<'_> {
     }
 }
 
-/// Adds all instances of a list. If any entry is invalid, adds none and returns an error.
+/// Adds the instances in `list` to `seen`. If any entry is invalid, adds nothing and returns an
+/// error.
 fn add(
     rest: &Rest<'_>,
     operation: &'static str,
@@ -202,9 +203,9 @@ fn acl_filter_reason(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> 
     if reply.header("x-consul-results-filtered-by-acls") == Some("true") {
         return Some("the token may not see all of the list");
     }
-    // The list may be filtered even without that header. Consul sets it only if the request had a
-    // token, and only since version 1.11. Older versions can be recognised because they also lack
-    // the `X-Consul-Query-Backend` header.
+    // Consul does not always report that ACLs filtered a list. It never does for a request without
+    // a token, or before version 1.11. Detect those old versions by their missing
+    // `X-Consul-Query-Backend` header.
     let is_old = reply.header("x-consul-query-backend").is_none();
     let is_empty = reply.body.trim_ascii() == b"[]";
     match reply.header("x-consul-default-acl-policy") {

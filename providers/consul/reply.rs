@@ -1,6 +1,6 @@
 //! Response types for Consul's lists, and their conversion to instances.
 //!
-//! This module does no I/O. Errors are sentence fragments, which the caller prefixes with "the
+//! This module does no I/O. Each error string completes a sentence that the caller starts with "the
 //! list".
 
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ pub(super) struct Node {
     meta: Option<BTreeMap<String, String>>,
 }
 
-/// An entry of `catalog/service`, with a node and a service.
+/// One service instance and its node, as returned by Consul's `catalog/service` endpoint.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Listed {

@@ -82,14 +82,15 @@ impl Provider for DigitalOcean {
                 seen.instances
                     .extend(droplets.map(|one| group::within(members.as_deref(), one)));
                 let Some(next) = next else { return Ok(()) };
-                // Add the tag again, as the vendor's client does, because the link may omit it.
+                // The next-page link may omit the `tag_name` filter, so add the filter again. The
+                // vendor's own client does the same.
                 call = tagged(pages.follow(&next)?);
             }
         })
     }
 }
 
-/// Adds the tag of the query, if it has one.
+/// Adds the query's `tag_name` filter, if any, to an API request.
 fn tagged(call: Call<'_>) -> Call<'_> {
     match call.rest().lookup().query.value("tag_name") {
         Some(tag) => call.only_query("tag_name", tag),

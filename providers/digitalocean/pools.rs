@@ -1,5 +1,6 @@
-//! Finds the autoscale pool of a droplet. A droplet does not name its pool, so each pool is asked
-//! for its members. The fields are those of the vendor's client godo, read 2026.
+//! Finds the autoscale pool that a droplet belongs to. The API does not report a droplet's pool, so
+//! this module lists the members of each pool. Response fields follow godo, the vendor's Go client,
+//! read 2026.
 
 use serde::Deserialize;
 
@@ -33,7 +34,8 @@ impl<T> Page<T> {
     }
 }
 
-/// The ids of the droplets in the query's pool; `None` if `group_of` is not set.
+/// Finds the autoscale pool that contains the droplet given by `group_of=`, and returns its
+/// members' ids. Returns `None` if `group_of` is not set.
 pub(super) async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

@@ -65,7 +65,8 @@ impl Links {
 }
 
 impl Droplet {
-    /// Converts to an [`Instance`], marked as excluded if it does not match.
+    /// Converts this droplet to an [`Instance`]. The instance is marked as excluded if its region
+    /// or status does not match `wanted`.
     pub(super) fn instance(self, wanted: Wanted<'_>) -> Instance {
         let region = self.region.map(|region| region.slug);
         let status = self
@@ -94,7 +95,8 @@ impl Droplet {
 }
 
 impl Network {
-    /// Parses the address. A private address is labelled with the droplet's VPC, for `network=`.
+    /// Parses the IP address. If it is private, records `vpc` as its network, so that a query can
+    /// select it with `network=`.
     fn address(&self, vpc: Option<&str>) -> Option<Address> {
         let ip: IpAddr = self.ip_address.as_ref()?.parse().ok()?;
         if self.kind.as_deref() != Some("private") {

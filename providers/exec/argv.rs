@@ -5,8 +5,8 @@
 //! backquote; elsewhere it escapes any character. Variables, patterns and operators have no
 //! meaning.
 
-/// Splits a command into the program and its arguments. The error is a sentence fragment, printed
-/// after the key's name.
+/// Splits a command line into the program and its arguments. An error is a phrase that the caller
+/// prints after the name of the invalid query key.
 pub(super) fn split(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

@@ -131,8 +131,8 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
     let mut environment: BTreeMap<String, String> = passed.collect();
     let path = || PATH.to_owned();
     environment.entry("PATH".to_owned()).or_insert_with(path);
-    // Give the program only 90% of the lookup's time. It then times out first, and the error can
-    // name the program.
+    // Limit the program to 90% of the lookup's timeout. If the program hangs, the user then gets an
+    // error that names it instead of a generic lookup timeout.
     let own = lookup.limits.deadline.mul_f64(0.9);
     Ok(Command {
         argv,

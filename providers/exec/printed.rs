@@ -31,7 +31,7 @@ pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instanc
         .collect()
 }
 
-/// Whether the text is meant as a JSON list.
+/// Returns `true` if `text` starts like a JSON array, as opposed to an address such as `[::1]:80`.
 fn is_json_list(text: &str) -> bool {
     let inside = text.strip_prefix('[').map(str::trim_start);
     inside.is_some_and(|inside| inside.starts_with(['"', '{', '[', ']']))

@@ -78,7 +78,7 @@ impl Machine {
 }
 
 impl Network {
-    /// Gives the instances their addresses in this network.
+    /// Adds each address leased in this private network to the instance that holds the lease.
     pub(super) fn add_addresses(&self, instances: &mut [Instance]) {
         for lease in self.leases.iter().flatten() {
             if let Some(owner) = instances.iter_mut().find(|one| one.id == lease.instance_id) {

@@ -31,8 +31,8 @@ pub(super) enum Source {
     Machine,
     /// A user's credentials, created by `gcloud`.
     User(User),
-    /// Other kinds that Google's library supports: service account, workload identity,
-    /// impersonation.
+    /// Credentials that are passed to Google's auth library: a service account key, a workload
+    /// identity or an impersonated account.
     Library {
         json: Value,
         project: Option<String>,
@@ -72,8 +72,8 @@ impl Source {
             return Ok(Self::Machine);
         };
         let path = format!("{}/{GCLOUD_FILE}", home.trim_end_matches('/'));
-        // The user did not configure this file, so ignore read errors. They occur, for example,
-        // when `HOME` belongs to another user.
+        // Ignore read errors, because this path is only a default and the user did not ask for it.
+        // For example, `HOME` may point to another user's directory.
         let file = open(lookup, &path).await;
         file.map_or(Ok(Self::Machine), |file| parse(&path, &file))
     }

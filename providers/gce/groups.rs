@@ -21,8 +21,9 @@ const LIST: &str = "instanceGroupManagers.listManagedInstances";
 /// The zone and name of each instance in a managed instance group.
 pub(super) type Members = HashSet<(String, String)>;
 
-/// A page of a group's instances. An empty group returns `{}`, so no field can be required. Unknown
-/// fields are rejected instead, so that unrelated JSON is not mistaken for an empty group.
+/// A page of a managed instance group's members. All fields are optional, because the API returns
+/// `{}` for an empty group. Rejecting unknown fields keeps unrelated JSON from parsing as an empty
+/// group.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Page {
@@ -89,7 +90,8 @@ pub(super) async fn members(
     Ok(members)
 }
 
-/// Adds the instances of the group in one zone or region.
+/// Adds the instances of the managed instance group `group` to `members`. `scope` is the group's
+/// location, as `zones/<name>` or `regions/<name>`.
 async fn add(
     session: &Session<'_>,
     scope: &str,

@@ -57,7 +57,7 @@ struct Nic {
     ipv6_access_configs: Vec<Access>,
 }
 
-/// An external address; `None` while it is not assigned.
+/// A network interface's external addresses. A field is `None` if no address is assigned.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Access {
@@ -66,12 +66,12 @@ struct Access {
     external_ipv6: Option<String>,
 }
 
-/// If `zone_pattern` matches at most this many zones, they are listed individually, at one request
-/// each. A region has three or four zones.
+/// Maximum number of zones to query one by one. If `zone_pattern` matches more, the provider lists
+/// instances across all zones instead. A region has three or four zones.
 const ZONES_MAX: usize = 10;
 
-/// Tenths of the remaining time given to the aggregated list of all zones. That list is too slow in
-/// very large projects, so the rest is reserved for listing the zones individually.
+/// Limits listing instances across all zones to 70% of the remaining time. In very large projects
+/// that listing times out, and the other 30% is used to query each zone separately.
 const TIMEOUT_TENTHS: u32 = 7;
 
 /// Adds the matching instances.
@@ -89,8 +89,8 @@ pub(super) async fn read(
                 return zones::read(session, zones, settings, members, seen).await;
             }
             Err(error) if error.kind() == Kind::Query => return Err(error),
-            // Too many zones match, or listing zones failed (it needs a separate permission). Fall
-            // back to the aggregated list.
+            // Fall back to listing instances across all zones. Either too many zones match, or the
+            // request for zone names failed. That request needs a permission of its own.
             Ok(_) | Err(_) => {}
         }
     }
@@ -106,7 +106,7 @@ pub(super) async fn read(
     }
 }
 
-/// Adds the instances of all zones to `seen`, using the aggregated list.
+/// Adds instances to `seen` using `instances.aggregatedList`, which covers all zones at once.
 async fn read_aggregated(
     session: &Session<'_>,
     settings: &Settings,

@@ -69,7 +69,7 @@ const STATES: &[&str] = &[
 /// Maximum length of a name or label in the API.
 const NAME_CHARS_MAX: usize = 63;
 
-/// Maximum length of a project id. It leaves room for a domain prefix.
+/// Maximum length of a project id, including a domain prefix as in `example.com:my-project`.
 pub(super) const PROJECT_CHARS_MAX: usize = 3 * NAME_CHARS_MAX;
 
 /// The settings of a validated query.
@@ -110,8 +110,10 @@ impl Settings {
         })
     }
 
-    /// Returns the query's network tag if `tags` lacks it. This check is needed because the API's
-    /// `tags.items:` filter may match substrings. It ignores case, as GCE tags are all lowercase.
+    /// Returns the network tag that the query requires, if it is missing from `tags`. The
+    /// comparison ignores case, because GCE tags are always lowercase.
+    ///
+    /// The API already filters by tag, but its filter may also match substrings.
     pub(super) fn lacks_tag(&self, tags: &[String]) -> Option<&str> {
         let tag = self.tag.as_deref()?;
         let mut tags = tags.iter();
@@ -134,8 +136,8 @@ impl Settings {
     }
 }
 
-/// Builds the API filter. Filters that go-discover also supports are written as it writes them, so
-/// that both find the same instances.
+/// Builds the filter expression for listing instances. Tag and label filters use the same syntax as
+/// go-discover, so that a query finds the same instances in both tools.
 fn filter(query: &Query) -> Result<Option<String>, QueryError> {
     let mut parts = Vec::new();
     if let Some(tag) = query.value("tag_value") {

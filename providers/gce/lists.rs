@@ -35,8 +35,8 @@ pub(super) struct List<'a> {
 #[serde(rename_all = "camelCase")]
 struct Page {
     kind: String,
-    /// The entries by zone or region. The API omits this field from an empty list, so `kind` is
-    /// what identifies a valid response.
+    /// The entries, keyed by zone or region. The API omits this field for an empty list, so it is
+    /// optional. The required `kind` field keeps unrelated JSON from parsing as an empty page.
     #[serde(default)]
     items: BTreeMap<String, Scope>,
     next_page_token: Option<String>,
@@ -71,7 +71,7 @@ pub(super) struct Warning {
 }
 
 impl Warning {
-    /// The error for the warning; `None` if it only says that a page is empty.
+    /// Converts this warning to an error. Returns `None` if the warning only reports an empty page.
     pub(super) fn error(&self, of: impl Fn(Kind) -> ResolveError) -> Option<ResolveError> {
         (self.code != "NO_RESULTS_ON_PAGE").then(|| {
             of(Kind::Unavailable)
@@ -81,8 +81,7 @@ impl Warning {
     }
 }
 
-/// Reads every page of a list, with these parameters. `each` handles a page and returns the token
-/// of the next one.
+/// Fetches every page of a list and passes it to `each`, which returns the next page's token.
 pub(super) async fn pages<P: DeserializeOwned>(
     session: &Session<'_>,
     operation: &'static str,
@@ -109,8 +108,8 @@ pub(super) async fn pages<P: DeserializeOwned>(
     }
 }
 
-/// Reads every page, and passes each zone or region to `each` with its name, such as
-/// `zones/europe-west1-b`.
+/// Reads every page of a list that spans all zones and regions. Calls `each` with the name and
+/// entries of each zone or region. A name looks like `zones/europe-west1-b`.
 pub(super) async fn read(
     session: &Session<'_>,
     list: List<'_>,
@@ -158,7 +157,8 @@ fn record_gaps(
         let unreachable = error(Kind::Unavailable).with("cause", "unreachable");
         gaps.push((name.as_str(), unreachable));
     }
-    // Skip the page's `UNREACHABLE` warning if it only summarises the failures collected above.
+    // A page-level `UNREACHABLE` warning only summarises the failed zones and regions. Skip it if
+    // `gaps` already lists them.
     let is_summary = page
         .warning
         .as_ref()

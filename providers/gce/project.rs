@@ -14,14 +14,15 @@ use super::metadata;
 /// The environment variable that Google's tools read.
 const VARIABLE: &str = "GOOGLE_CLOUD_PROJECT";
 
-/// Timeout for the metadata server when there is a fallback project. It is short because the server
-/// normally responds within milliseconds.
+/// How long to wait for the metadata server's project id before using the id from the environment
+/// or credentials file. The server normally responds within milliseconds.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Project {
     pub(super) id: String,
-    /// Where the id came from, for messages; `None` if from the query.
+    /// Where the project id was found, such as the credentials file. Shown to the user. `None` if
+    /// the query sets it.
     pub(super) origin: Option<&'static str>,
 }
 
@@ -39,8 +40,8 @@ pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, Re
     };
     let variable = lookup.io.environment().value(VARIABLE);
     let fallback = match (variable, source.project()) {
-        // No fallback is needed: the token also comes from the metadata server, so that server must
-        // be reachable anyway.
+        // If the access token comes from the metadata server, take the project id only from there
+        // too. A fallback would not help, because the lookup fails without that server.
         _ if matches!(source, Source::Machine) => None,
         (Some(id), _) => Some(of(id, VARIABLE)),
         (None, Some(id)) => Some(of(id.to_owned(), "the credentials file")),

@@ -1,9 +1,10 @@
 //! Fetches access tokens with Google's auth library, for service accounts, workload identities and
 //! impersonation.
 //!
-//! The library starts a task that keeps refreshing a token, and panics if that task panics. To
-//! contain that task, each call uses a separate tokio runtime and drops it afterwards. The library
-//! needs a process-wide TLS provider; if the process has set one, that is used.
+//! The library spawns a background task to refresh each token, and propagates that task's panics.
+//! Each call therefore runs on a temporary tokio runtime, and dropping the runtime stops the task.
+//! The library also needs a process-wide rustls crypto provider. This module installs one unless
+//! the process already has.
 
 use std::time::Duration;
 
@@ -25,7 +26,8 @@ const OPERATION: &str = "get an access token";
 
 /// Fetches an access token. `json` is the content of a credentials file.
 pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
-    // This fails harmlessly if a crypto provider is already installed.
+    // Install the process-wide crypto provider that Google's auth library needs. An error only
+    // means that a provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     let work = tokio::task::spawn_blocking(move || fetch_blocking(json, deadline));
     work.await.unwrap_or_else(|_panicked| {

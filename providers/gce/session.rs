@@ -61,7 +61,8 @@ impl<'a> Session<'a> {
         &self.project
     }
 
-    /// A copy of this session that gets only `tenths` tenths of the remaining time.
+    /// Returns a clone with a shorter timeout. For example, `tenths(9)` allows 90% of the remaining
+    /// time.
     pub(super) fn tenths(&self, tenths: u32) -> Self {
         let now = self.rest.lookup().io.clock().elapsed();
         let time = self.until.saturating_sub(now) / 10 * tenths;
@@ -79,8 +80,8 @@ impl<'a> Session<'a> {
         )
     }
 
-    /// Sends a call. If the token is rejected, it retries once with a new one: the metadata server
-    /// may return a token that is about to expire.
+    /// Sends an API request. If the API rejects the access token, fetches a new token and retries
+    /// once. This is needed because the metadata server may issue a token that is about to expire.
     pub(super) async fn request<T: DeserializeOwned>(
         &self,
         call: impl for<'r> Fn(&'r Rest<'r>) -> Call<'r>,
@@ -95,8 +96,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Returns a replacement for the rejected token. A session renews its token only once, so this
-    /// returns `None` if the renewed token was rejected too.
+    /// Returns a token to use after the API rejected `refused`. A session renews its token only
+    /// once. Returns `None` if `refused` is already the renewed token.
     async fn renewed(&self, refused: &Secret) -> Result<Option<Secret>, ResolveError> {
         let mut token = self.token.lock().await;
         if token.text.reveal() != refused.reveal() {

@@ -42,8 +42,8 @@ struct Zone {
 #[serde(rename_all = "camelCase")]
 struct Page {
     kind: String,
-    /// The zone's instances. The API omits this field if there are none, so `kind` is what
-    /// identifies a valid response.
+    /// The zone's instances. The API omits this field for an empty zone, so it is optional. The
+    /// required `kind` field keeps unrelated JSON from parsing as an empty page.
     #[serde(default)]
     items: Vec<Machine>,
     next_page_token: Option<String>,
@@ -86,8 +86,8 @@ pub(super) async fn wanted(
     Err(error.with("cause", &cause))
 }
 
-/// Adds the instances of these zones. A zone that cannot be read is recorded as missing from the
-/// result.
+/// Adds the instances in `zones` to `seen`. If a zone cannot be read, marks the result as
+/// incomplete.
 pub(super) async fn read(
     session: &Session<'_>,
     zones: Vec<String>,
@@ -95,7 +95,8 @@ pub(super) async fn read(
     members: Option<&Members>,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
-    // A zone must time out before the whole lookup does, or its own error would be lost.
+    // Give each zone 90% of the remaining time. A slow zone then reports a specific error before
+    // the whole lookup times out.
     let part = &session.tenths(9);
     let one = |zone: String| async move {
         let mut found = Seen::default();

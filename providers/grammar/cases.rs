@@ -111,7 +111,7 @@ const READ: &[Row] = &[
         r#"url="https://h/?q=1""#,
         Read(&[("url", "https://h/?q=1")]),
     ),
-    // Every escape sequence of Go, bytes that form a character, and a raw tab.
+    // Quoted strings accept Go's escape sequences, UTF-8 written as `\x` bytes, and raw tabs.
     (
         "escapes",
         r#"a="\a\b\f\n\r\t\v\\\"\U0001F600\xc3\xa9""#,
@@ -173,7 +173,7 @@ const REFUSED: &[Row] = &[
     ("63 value", r#""a=b"#, Refused(BadKey(Unbalanced), "", 0)),
     ("63 alone", r#""a"#, Refused(BadKey(Unbalanced), "", 0)),
     ("64", r#"a=1 "b=2"#, Refused(BadKey(Unbalanced), "a", 4)),
-    // Bytes that are not UTF-8, and numbers that are not characters.
+    // Escape sequences must decode to valid UTF-8 and valid Unicode code points.
     ("byte", r#"a="b\xff""#, Refused(BadValue(Syntax), "a", 4)),
     ("half", r#"a="b\xc3c""#, Refused(BadValue(Syntax), "a", 4)),
     ("octal", r#"a="b\400""#, Refused(BadValue(Syntax), "a", 4)),

@@ -1,14 +1,15 @@
 //! Syntax errors in a `key=value ...` config string, with their position.
 //!
-//! This module does no I/O. The kinds are those of go-discover, whose errors have no position.
-//! Names from the text are shortened and cleaned, so that an error fits on one log line.
+//! This module does no I/O. It reports the same kinds of errors as go-discover, but adds the
+//! position. Key names quoted in an error are truncated and sanitised to fit on one log line.
 
 use std::fmt;
 
 use super::picture::{MASK, is_plain};
 use super::{KEYS_MAX, TEXT_BYTES_MAX};
 
-/// Maximum length of a name quoted in an error, in characters. The longest key has 30.
+/// Maximum length of a key or provider name in an error message, in characters. The longest valid
+/// key has 30 characters.
 const NAME_CHARS_MAX: usize = 60;
 
 /// Why a quoted string is invalid.
@@ -19,7 +20,8 @@ pub enum Broken {
     Unbalanced,
     /// The input ends after a backslash.
     Unterminated,
-    /// An escape sequence that Go does not have, a raw line break, or bytes that are not UTF-8.
+    /// The string contains a raw line break, an escape sequence that is invalid in Go, or escapes
+    /// that decode to invalid UTF-8.
     Syntax,
 }
 
@@ -46,7 +48,7 @@ pub enum Mistake {
         /// The key of the previous pair.
         after: String,
     },
-    /// `key=` is followed by another `=` or by the end.
+    /// A key has no value: `key=` is followed by another `=` or by the end of the string.
     MissingValue {
         /// The key.
         key: String,
@@ -65,7 +67,8 @@ pub enum Mistake {
         /// What is wrong.
         why: Broken,
     },
-    /// There is an `=` in place of a key, usually because an unquoted value contains one.
+    /// The parser expected a key but found `=`. The usual cause is an unquoted value such as
+    /// `a=b=c`.
     BareEquals {
         /// The key of the previous pair.
         after: String,
@@ -142,7 +145,7 @@ impl<'a> Shown<'a> {
         Self { text, chars_max }
     }
 
-    /// Shows the name of a provider or key.
+    /// Wraps a provider or key name so that it can be printed safely in an error message.
     pub(crate) const fn name(text: &'a str) -> Self {
         Self::new(text, NAME_CHARS_MAX)
     }
@@ -160,7 +163,7 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-/// The first violation of the grammar in a string. The error names keys, never values.
+/// The first syntax error in a config string. The message may quote keys, but never values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("character {character}: {mistake}")]
 pub struct GrammarError {

@@ -27,7 +27,7 @@ use std::ops::Range;
 /// values belong in files.
 pub const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// Maximum number of keys: more than twice as many as any provider has.
+/// Maximum number of keys in a config string. No provider accepts even half this many.
 pub const KEYS_MAX: usize = 64;
 
 /// Unique keys with their values, in the order written.
@@ -163,8 +163,8 @@ impl<'a> Lexer<'a> {
         Self { text, at, end }
     }
 
-    /// Only the space character separates tokens. Tabs and line breaks belong to the text, as in
-    /// go-discover.
+    /// Returns the next token. Spaces separate tokens, but tabs and line breaks do not. This
+    /// matches go-discover.
     fn next(&mut self) -> Option<Token> {
         let rest = self.text.get(self.at..self.end)?;
         let token = rest.trim_start_matches(' ');

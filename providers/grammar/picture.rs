@@ -12,8 +12,8 @@ use unicode_width::UnicodeWidthChar as _;
 /// The mask for secrets.
 pub(crate) const MASK: &str = "****";
 
-/// How much of a long config string an error shows, in columns: `(before, after)` the error's
-/// position. The sum fills one line of a wide terminal.
+/// How many columns of a long config string to show before and after a syntax error. Together they
+/// fill one line of a wide terminal.
 const COLUMNS_MAX: (usize, usize) = (100, 60);
 
 /// Marks a place where the text was cut.
@@ -49,7 +49,7 @@ impl Picture {
         Self::around(&cells, caret)
     }
 
-    /// Cuts a line to the part around its caret.
+    /// Truncates a long line, keeping the text around the error position `caret`.
     fn around(cells: &[char], caret: usize) -> Self {
         let (before, from) = cells.split_at_checked(caret).unwrap_or((cells, &[]));
         let (before_max, from_max) = COLUMNS_MAX;
@@ -110,7 +110,8 @@ pub fn is_plain(c: char) -> bool {
 pub(crate) fn visible(c: char) -> char {
     let code = u32::from(c);
     match c {
-        // The symbols for control characters start at U+2400, in the same order.
+        // Unicode has a visible symbol for each of these control characters, at U+2400 plus its
+        // code.
         '\0'..='\u{1f}' => char::from_u32(0x2400 + code).unwrap_or(char::REPLACEMENT_CHARACTER),
         '\u{7f}' => '\u{2421}',
         '\u{80}'..='\u{9f}' | '\u{2028}' | '\u{2029}' => char::REPLACEMENT_CHARACTER,

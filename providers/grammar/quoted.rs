@@ -79,7 +79,7 @@ fn step(rest: &mut std::str::Chars<'_>, len: usize) -> Option<(usize, char)> {
     rest.next().map(|c| (at, c))
 }
 
-/// Decodes one escape sequence from after its backslash.
+/// Decodes one escape sequence and appends it to `bytes`. `rest` starts just after the backslash.
 fn escape(rest: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Option<()> {
     let byte = match rest.next()? {
         'a' => 0x07,

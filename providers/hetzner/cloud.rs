@@ -112,10 +112,11 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     }
 }
 
-/// Looks up the network if `network=` is a name, because servers list their networks only by id.
+/// Fetches the network that the query names with `network=`. Its id is needed, because the API's
+/// server list does not include network names.
 async fn named_network(rest: &Rest<'_>) -> Result<Option<Network>, ResolveError> {
     let wanted = rest.lookup().query.value("network");
-    // Only a name needs a request. Ids and CIDR ranges are matched locally.
+    // `network=` can be a name, an id or a CIDR range. Only a name has to be looked up in the API.
     let is_name = |text: &&str| text.parse::<u64>().is_err() && !text.contains('/');
     let Some(name) = wanted.filter(is_name) else {
         return Ok(None);
@@ -125,8 +126,8 @@ async fn named_network(rest: &Rest<'_>) -> Result<Option<Network>, ResolveError>
     let mut networks = found.networks.into_iter();
     match networks.find(|network| network.name == name) {
         Some(network) => Ok(Some(network)),
-        // Return a retryable error, because the network may be created later. An empty result would
-        // hide a misspelt name.
+        // No network has this name. Fail instead of returning no servers, so that the user notices
+        // a typo. The error is retryable, because the network may be created later.
         None => Err(rest
             .error(Kind::Answer, NETWORKS)
             .with("network", name)

@@ -1,7 +1,8 @@
 //! Dedicated servers, from Hetzner's Robot web service.
 //!
-//! The service returns one unpaginated list. It has no labels, and no private addresses either,
-//! because operators configure the addresses of a vSwitch on the machines themselves.
+//! Robot returns all servers in one response, without labels or private addresses. It does not know
+//! the private addresses, because operators configure those directly on the machines attached to a
+//! vSwitch.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,8 +16,9 @@ const ENDPOINT: &str = "https://robot-ws.your-server.de";
 
 const OPERATION: &str = "list dedicated servers";
 
-/// Minimum intervals between lookups. The service allows 200 requests an hour, and blocks an IP
-/// address for ten minutes after three failed logins, even if they come from different agents.
+/// Minimum intervals between lookups. Hetzner's Robot API allows 200 requests an hour. It also
+/// blocks an IP address for ten minutes after three failed logins. Agents that share an address
+/// share those three attempts.
 pub(super) const PACE: Pace = Pace {
     interval: Duration::from_mins(1),
     refused: Duration::from_mins(15),

@@ -115,7 +115,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Exchanges the API key for a token. Without a key, uses this instance's trusted profile.
+/// Fetches an access token with the configured API key. If there is no key, authenticates as the
+/// IAM trusted profile linked to this machine.
 async fn token(iam: &Rest<'_>) -> Result<Secret, ResolveError> {
     let lookup = iam.lookup();
     if lookup.secret("api_key").await?.is_none()
@@ -151,7 +152,8 @@ async fn list<T: DeserializeOwned>(
     call.all(reply::Page::split).await
 }
 
-/// The ids of the instances in the query's group; `None` if `group_of` is not set.
+/// Finds the instance group that contains the instance given by `group_of=`, and returns its
+/// members' ids. Returns `None` if `group_of` is not set.
 async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

@@ -75,14 +75,15 @@ pub(super) struct Item {
 }
 
 impl<T> Page<T> {
-    /// The entries, and the link to the next page.
+    /// Splits this page into its entries and the link to the next page.
     pub(super) fn split(self) -> (Vec<T>, Option<String>) {
         (self.instances, self.next.map(|link| link.href))
     }
 }
 
 impl Item {
-    /// The name of the resource, if it has exactly this tag. IBM ignores the case of tags.
+    /// Returns the resource's cloud resource name (CRN) if the resource has `tag`. IBM tags are
+    /// case-insensitive.
     pub(super) fn with_tag(self, tag: &str) -> Option<String> {
         let has = self.tags.iter().any(|one| one.eq_ignore_ascii_case(tag));
         has.then_some(self.crn)

@@ -10,8 +10,8 @@ pub enum Environment {
     /// The real process environment. Cloud SDKs may also use profiles, metadata services and
     /// proxies.
     Process,
-    /// An isolated environment with only these variables. Cloud SDKs use no profile, metadata
-    /// service or proxy.
+    /// An isolated environment that contains only these variables. It also stops cloud SDKs from
+    /// using the machine's profiles, metadata service and proxies.
     Fixed(BTreeMap<String, String>),
 }
 

@@ -119,10 +119,10 @@ impl Drop for Group {
 async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     /// Mode bit: others may write.
     const WRITABLE: u32 = 0o002;
-    /// Mode bit of a directory: only the owner of a file may replace it.
+    /// The sticky bit. In a directory with this bit, users cannot replace each other's files.
     const STICKY: u32 = 0o1000;
-    // Treat a missing file as mode 0, which passes the check. The attempt to start the program then
-    // reports that it is missing.
+    // Let a missing file pass the permission check, by treating its mode as 0. Spawning the program
+    // reports the missing file later.
     let mode = async |path: &Path| tokio::fs::metadata(path).await.map_or(0, |at| at.mode());
     let refused = |path: &Path| {
         let path = path.display().to_string();
@@ -165,8 +165,9 @@ async fn run(command: Command) -> Result<Output, ExecError> {
     let ends = async {
         let (stdout, stderr) =
             tokio::try_join!(bounded(stdout, bytes_max), bounded(stderr, bytes_max))?;
-        // Reap the child only after reading its output. Reaping frees its pid for reuse, and after
-        // that it is no longer safe to kill its process group.
+        // Read the output before reaping the child. If reading fails or times out, the child's
+        // process group must be killed. That is unsafe after reaping, because the pid may have been
+        // reused.
         let status = group.child.wait().await.map_err(Stop::Failed)?;
         Ok((status, stdout, stderr))
     };
@@ -193,8 +194,8 @@ enum Stop {
 
 /// Reads a child's stdout or stderr to the end. Fails as soon as the output exceeds `bytes_max`.
 ///
-/// Truncating the output instead could leave the caller waiting: a child that can no longer write
-/// to stdout may keep stderr open forever, or vice versa.
+/// Failing lets the caller stop at once. If this returned truncated output from one pipe, the
+/// caller would keep reading the other pipe, which the child may never close.
 async fn bounded(from: Option<impl AsyncRead + Unpin>, bytes_max: usize) -> Result<Vec<u8>, Stop> {
     let mut bytes = Vec::new();
     let Some(from) = from else { return Ok(bytes) };
@@ -217,7 +218,7 @@ pub struct FakeExec {
 }
 
 impl FakeExec {
-    /// Adds a program with its arguments and its result.
+    /// Makes the command line `argv` return `output`.
     #[must_use]
     pub fn with(mut self, argv: &[&str], output: Output) -> Self {
         let argv = argv.iter().map(|word| (*word).to_owned()).collect();

@@ -13,8 +13,8 @@ use tokio::io::AsyncReadExt as _;
 use super::BoxFuture;
 use crate::grammar::Shown;
 
-/// Errors truncate a path to this many characters. That leaves room for the longest file name that
-/// Linux allows.
+/// Maximum length of a path in an error message, in characters. The longest Linux file name (255
+/// bytes) still fits.
 const PATH_CHARS_MAX: usize = 300;
 
 /// The content of a file.

@@ -115,7 +115,7 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// Why there is no response. The error contains no URL, because that may contain a secret.
+/// An HTTP request failed without a response. The error omits the URL, which may contain a secret.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum HttpError {
@@ -145,7 +145,7 @@ pub enum HttpError {
         /// The underlying error.
         cause: String,
     },
-    /// The body is larger than the request allows.
+    /// The response body exceeds the size limit set in the request.
     #[error("the reply has more than {bytes_max} bytes")]
     TooLarge {
         /// The limit.

@@ -22,12 +22,13 @@ use super::tls::{self, Mode};
 /// runs only a handful of different provider queries.
 const CLIENTS_MAX: usize = 16;
 
-/// How long an HTTP client is reused. Each new client reloads the system's root certificates, so a
-/// new CA is trusted within this time. Five minutes is still long enough to fetch all pages of a
-/// lookup.
+/// How long an HTTP client is reused before it is rebuilt. Rebuilding reloads the system's root
+/// certificates, which picks up newly installed CAs. Five minutes is long enough for one client to
+/// fetch every page of a lookup.
 const CLIENT_LIFETIME: Duration = Duration::from_mins(5);
 
-/// Time limit for a connection including TLS. It allows three retransmissions of a lost SYN packet.
+/// Timeout for establishing a connection, including the TLS handshake. It is long enough for TCP to
+/// retransmit a lost SYN three times.
 const CONNECT_MAX: Duration = Duration::from_secs(8);
 
 /// HTTP/1.1 and HTTP/2 over TCP and TLS.
@@ -116,9 +117,9 @@ impl RealHttp {
 /// Prepares to send a TLS server name (SNI) that differs from the URL's host. Returns a resolver
 /// for the real host, and the name to send.
 ///
-/// reqwest always takes the SNI from the URL. The caller therefore puts the name into the URL, and
-/// the resolver maps it back to the real host. Returns `None` if there is a proxy, because the
-/// proxy would resolve the name itself.
+/// reqwest always takes the SNI from the URL. The caller therefore replaces the URL's host with the
+/// TLS server name, and the resolver maps that name to the real host's addresses. Returns `None` if
+/// there is a proxy, because a proxy would bypass the resolver.
 fn sni_override<'a>(route: &Route, mode: &'a Mode) -> Option<(FixedHost, &'a str)> {
     match mode {
         Mode::Renamed {
@@ -149,8 +150,9 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
     let mut config = tls::config(route, mode)?;
     let mut builder = Client::builder();
     if let Some((host, _)) = sni_override(route, mode) {
-        // To override the TLS server name, that name is put into the URL, and only the `Host`
-        // header has the real host. Disable HTTP/2, which would ignore the header and use the URL.
+        // Disable HTTP/2 when overriding the TLS server name. The override replaces the URL's host
+        // and keeps the real host in the `Host` header. HTTP/2 would ignore that header and send
+        // the wrong host.
         config.alpn_protocols.retain(|protocol| protocol != b"h2");
         builder = builder.dns_resolver(host);
     }

@@ -40,8 +40,8 @@ impl Mode {
                 host: parse("the host", request.url.host_str().unwrap_or_default())?,
                 name: parse("the TLS server name", name)?,
             },
-            // Skip the TLS setup only if there is no proxy. Even for an `http` URL, the connection
-            // to a proxy may use TLS.
+            // An `http` URL needs no TLS, unless it goes through a proxy. The connection to the
+            // proxy may use TLS.
             ("http", _) if request.route.http_proxy.is_none() => Self::Plain,
             _ => Self::Standard,
         })

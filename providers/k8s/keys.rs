@@ -76,16 +76,17 @@ pub(super) enum AddressSource {
     Name,
 }
 
-/// The query's settings for selecting pods or endpoints, and their addresses and ports.
+/// Query settings that decide which pods or endpoints match, and which address and port to use.
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
     pub(super) place: AddressSource,
     pub(super) include_not_ready: bool,
-    /// Whether the query sets `addr`, which then chooses among all addresses of a dual-stack pod.
-    /// Without `addr`, only the first address is used, unless `network` selects another.
+    /// Whether both the IPv4 and IPv6 addresses of a dual-stack pod are candidates. This is `true`
+    /// if the query sets `addr`. Otherwise only the pod's first address is used, unless `network`
+    /// selects a different address.
     pub(super) all_families: bool,
     pub(super) port_name: Option<String>,
-    /// Whether the query has a `port`, so that the pod's ports are ignored.
+    /// Whether the query sets `port`, which overrides the ports that a pod declares.
     pub(super) has_port: bool,
     pub(super) domain: String,
 }
@@ -222,7 +223,7 @@ fn check_replicas(text: &str) -> Result<(), String> {
 }
 
 fn check_number(text: &str) -> Result<(), String> {
-    // Limit `start`, so that adding `replicas` cannot overflow.
+    // Cap the first pod ordinal (the `start` key), so that `start + replicas` cannot overflow.
     match text.parse::<u32>() {
         Ok(count) if count <= 1_000_000 => Ok(()),
         _ => Err(format!("must be a number from 0 to 1000000, not `{text}`")),

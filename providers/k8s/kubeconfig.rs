@@ -115,8 +115,8 @@ pub(super) struct Variable {
     pub(super) value: String,
 }
 
-/// Converts every YAML number to a string, so that an all-digit token still parses. A kubeconfig
-/// has numeric fields only in its `extensions`.
+/// Converts YAML numbers to strings, so that `token: 12345` deserialises as a string. Skips
+/// `extensions`, the only part of a kubeconfig that can contain real numbers.
 fn numbers_to_strings(value: Value) -> Value {
     match value {
         Value::Number(number) => Value::String(number.to_string()),
@@ -144,8 +144,7 @@ pub(super) fn read(bytes: &[u8], directory: &Path) -> Result<File, String> {
 }
 
 impl File {
-    /// Adds the content of a later file. If both have an entry with the same name, the first one is
-    /// used.
+    /// Merges the kubeconfig `later` into `self`. If both define the same name, `self` wins.
     pub(super) fn merge(mut self, later: Self) -> Self {
         let current = self.current_context.filter(|name| !name.is_empty());
         self.current_context = current.or(later.current_context);
@@ -184,8 +183,8 @@ fn joined<T>(first: Option<Vec<T>>, later: Option<Vec<T>>) -> Vec<T> {
     first.into_iter().chain(later).flatten().collect()
 }
 
-/// Chooses the wanted context, or else the current one. The error continues a sentence about the
-/// file, such as `has no context`.
+/// Selects the kubeconfig context named `wanted`, or `current-context` by default. An error is a
+/// phrase about the file, such as `has no context`.
 pub(super) fn choose(file: File, wanted: Option<&str>) -> Result<Chosen, String> {
     let name = wanted.map(str::to_owned).or(file.current_context);
     let name = name

@@ -38,8 +38,8 @@ pub(super) struct List {
 }
 
 impl List {
-    /// Adds each item of all pages to `seen`. If the list has to be read again, `seen` is cleared
-    /// first.
+    /// Reads every page and adds the items to `seen`. If the pagination token expires, clears
+    /// `seen` and restarts from the first page.
     pub(super) async fn read<T: DeserializeOwned + Send>(
         &self,
         rest: &Rest<'_>,

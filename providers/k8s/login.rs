@@ -26,7 +26,7 @@ pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount"
 /// Maximum file size. A kubeconfig with a hundred clusters is about 600 KiB.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
-/// The address of the API, certificates and credentials.
+/// The address, certificates and credentials needed to connect to the Kubernetes API.
 #[derive(Default)]
 pub(super) struct Login {
     server: String,
@@ -35,7 +35,8 @@ pub(super) struct Login {
     pub(super) token: Option<Secret>,
     password: Option<(String, Secret)>,
     namespace: Option<String>,
-    /// An [`Io`] that applies the kubeconfig's `tls-server-name`. If set, it replaces the lookup's.
+    /// The [`Io`] to use for API requests if the kubeconfig sets `tls-server-name`. It verifies the
+    /// server's certificate against that name.
     io: Option<Io>,
 }
 
@@ -49,7 +50,8 @@ impl Http for WithServerName {
     }
 }
 
-/// Creates a Kubernetes API client. Also returns the namespace that `namespace=own` stands for.
+/// Creates a Kubernetes API client. Also returns the login's default namespace, which a query
+/// selects with `namespace=own`.
 pub(super) async fn open<'a>(
     mut lookup: Lookup<'a>,
     login: &'a mut Login,
@@ -59,8 +61,8 @@ pub(super) async fn open<'a>(
         (login.token, login.identity, login.password) = (Some(token), None, None);
     }
     let mut rest = Rest::open(lookup, &login.server).await?.with_judge(judge);
-    // Use the kubeconfig's certificates only if the query names none. `Rest::open` has already
-    // applied those of the query.
+    // Certificates set in the query override those in the kubeconfig. `Rest::open` has already
+    // applied the query's certificates.
     if let Some(pem) = login.roots_pem.take_if(|_| !is_given(lookup, "ca_file")) {
         rest = rest.trusting(pem);
     }
@@ -77,8 +79,8 @@ pub(super) async fn open<'a>(
     Ok((rest, namespace))
 }
 
-/// Classifies a response. Status 400 means an invalid selector only if the body has the reason
-/// `BadRequest`. Any other 400 does not come from the Kubernetes API.
+/// Maps a response to an error kind. Kubernetes reports an invalid selector with status 400 and the
+/// reason `BadRequest`. A 400 without that reason comes from some other server.
 fn judge(reply: &Reply) -> Option<Kind> {
     let is_bad = || {
         let body: Value = serde_json::from_slice(&reply.body).ok()?;
@@ -107,7 +109,8 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
         let found = lookup.io.files().read(&path, 0).await;
         let is_absent = match found {
             Err(FileError::Absent { .. }) => true,
-            // In a pod, treat an unreadable file as absent: `HOME` often belongs to another user.
+            // In a pod, ignore an unreadable `~/.kube/config`, because `HOME` often points to
+            // another user's directory.
             Err(FileError::Failed { .. }) => environment.value("KUBERNETES_SERVICE_HOST").is_some(),
             _ => false,
         };
@@ -130,7 +133,7 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
     }
 }
 
-/// The service account of the pod in which this program runs.
+/// Logs in with the service account of the pod that this program runs in.
 async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
     let environment = lookup.io.environment();
     let port = environment
@@ -159,7 +162,8 @@ async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
     })
 }
 
-/// Reads the login from several kubeconfig files, merged as kubectl does. Some may be missing.
+/// Reads the API address and credentials from the kubeconfig files in `paths`. Merges the files as
+/// kubectl does, and skips missing files.
 async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, ResolveError> {
     let wrong_in = |path: &dyn Display, why: &str| {
         let error = failed("read the kubeconfig");
@@ -302,8 +306,8 @@ fn read_error(path: &Path, error: FileError) -> ResolveError {
     failed.with_source(error)
 }
 
-/// The text of a file, without its final line break. A file that cannot be decoded gives an empty
-/// string, which the API rejects as a token.
+/// Reads a text file and trims surrounding white space. Returns an empty string if the content is
+/// not valid text. For a token file, the API server then rejects the empty token.
 async fn read_text(lookup: Lookup<'_>, path: &Path) -> Result<String, ResolveError> {
     let text = crate::decode_text(&read(lookup, path).await?).unwrap_or_default();
     Ok(text.trim().to_owned())

@@ -54,7 +54,7 @@ impl<'a> Api<'a> {
         Ok(Self { search, url })
     }
 
-    /// Returns a clone whose timeout is the remaining time divided by `of`.
+    /// Returns a clone with a fraction of the remaining time. For example, `share(2)` gets half.
     pub(super) fn share(&self, of: u32) -> Self {
         let transport = &self.search.transport;
         let mut share = self.clone();
@@ -87,7 +87,7 @@ impl<'a> Api<'a> {
         }
     }
 
-    /// Sends a call. If the credentials are refused, it repeats the call once with new ones.
+    /// Calls the ECS API. If AWS rejects the credentials, reloads them and retries once.
     pub(super) async fn request<T: DeserializeOwned>(
         &self,
         operation: &'static str,
@@ -177,8 +177,8 @@ fn endpoint(search: &RegionSearch<'_>) -> Option<String> {
         .or_else(|| search.account.shared.endpoint_url().map(str::to_owned))
 }
 
-/// Derives the region's ECS endpoint from its EC2 endpoint. The SDK knows the EC2 endpoints of
-/// every AWS partition, such as China and `GovCloud`.
+/// Derives a region's ECS endpoint from its EC2 endpoint. This reuses the EC2 SDK's endpoint rules,
+/// which also cover special regions such as China and `GovCloud`.
 async fn regional_endpoint(search: &RegionSearch<'_>) -> Result<String, ResolveError> {
     let shared = &search.account.shared;
     let wrong = |cause: &dyn ToString| {

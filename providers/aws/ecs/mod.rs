@@ -69,7 +69,7 @@ pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<()
         if error.kind() == Kind::Credentials {
             return Err(error);
         }
-        // A cluster that was deleted after it was listed has no tasks.
+        // Skip an ECS cluster that was deleted since the clusters were listed.
         if is_absent(&error) {
             continue;
         }

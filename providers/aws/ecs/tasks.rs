@@ -21,7 +21,7 @@ pub(super) const RUNNING: &str = "RUNNING";
 /// The states before `RUNNING`, in which a task may have no address yet.
 const STARTING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
 
-/// Why a running task without an address is left out.
+/// The reason shown to the user when a running ECS task is excluded for having no address.
 const NO_INTERFACE: &str =
     "has no network interface of its own, as in the modes `bridge` and `host`";
 
@@ -162,8 +162,10 @@ fn exclusion_reason(task: &Task, settings: &Settings, has_no_address: bool) -> O
     }
 }
 
-/// Collects a task's addresses. Those of secondary interfaces are used only if `network=` selects
-/// them. The task's containers are read too, because its attachments lack some IPv6 addresses.
+/// Collects an ECS task's addresses from its network attachments and its containers. The
+/// attachments alone omit some IPv6 addresses.
+///
+/// An address on a secondary interface is used only if the query selects it with `network=`.
 fn addresses(task: &Task, settings: &Settings) -> Result<Vec<Address>, ResolveError> {
     let of_attachments = task.attachments.iter().filter_map(|attachment| {
         let text = attachment.detail("privateIPv4Address")?;

@@ -145,9 +145,9 @@ pub trait Dns: fmt::Debug + Send + Sync {
         Box::pin(async move { Ok((found.await?, None)) })
     }
 
-    /// Resolves `host` for all record types in `kinds`. Separate lookups could each match a
-    /// different search domain, so this method resolves the types together. If `server` is given,
-    /// it replaces the hosts file and the system's name servers.
+    /// Resolves `host` for all record types in `kinds` at once. With separate calls, the A and AAAA
+    /// records could come from different search domains. If `server` is given, only that name
+    /// server is asked, and the hosts file is ignored.
     ///
     /// The default implementation calls [`Dns::ask`]. If the resolver does not support `ask`, this
     /// method calls `addresses_kept` and keeps the requested address families.
@@ -235,7 +235,7 @@ impl FakeDns {
         }
     }
 
-    /// Whether the server knows the name, with any record type.
+    /// Returns `true` if the fake name server has an entry of any record type for the queried name.
     fn knows(&self, question: &Question) -> bool {
         let known = self.records.keys().chain(&self.failing);
         let mut known = known.filter(|known| known.server == question.server);

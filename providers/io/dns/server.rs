@@ -28,7 +28,8 @@ pub(crate) enum Response {
     Refuses,
     /// The server does not answer.
     Nothing,
-    /// Like `Records`, but queries with EDNS get a format error.
+    /// Simulates a server without EDNS support. An EDNS query gets a format error, and any other
+    /// query gets these records. The number is their TTL in seconds.
     Plain(u32, Vec<RData>),
 }
 
