@@ -114,8 +114,8 @@ impl Key {
     }
 }
 
-/// Checks that every word in the comma-separated `list` is in `known`. If `all` is given, the list
-/// may instead consist of that single word.
+/// Checks that every word in the comma-separated `list` is in `known`. `all` is an optional
+/// wildcard word, which is valid only on its own.
 pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Result<(), String> {
     let mut words = list.split(',').map(str::trim);
     let wrong = words.find(|word| !known.contains(word));

@@ -231,9 +231,9 @@ pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
     redaction::read(text, &tables(PROVIDERS))
 }
 
-/// Returns `true` if the value of `key` must be redacted. If `provider` declares the key, that
-/// declaration decides. Otherwise the key is secret if another provider says so or if its name
-/// looks like a secret's.
+/// Returns `true` if the value of `key` must be redacted. If `provider` defines the key, uses that
+/// definition. Any other key is secret if some provider marks it as secret, or if its name suggests
+/// a secret.
 pub fn is_secret(provider: &str, key: &str) -> bool {
     redaction::is_secret(provider, key, &tables(PROVIDERS))
 }
@@ -257,8 +257,8 @@ pub fn cost(query: &Query) -> Cost {
     find(query.provider(), PROVIDERS).map_or(Cost::Calls, Provider::cost)
 }
 
-/// Returns how long a caller that polls must wait between lookups of this query. If the provider is
-/// unknown, there is no minimum.
+/// Returns the minimum delays between repeated lookups of `query`. An unknown provider has no
+/// minimum.
 pub fn pace(query: &Query) -> Pace {
     find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
 }

@@ -128,7 +128,7 @@ fn texts(labels: BTreeMap<String, Scalar>) -> BTreeMap<String, String> {
     labels.into_iter().map(text).collect()
 }
 
-/// An instance from a host with an optional port.
+/// Parses `host` or `host:port` into an instance with that one address.
 pub(crate) fn instance(text: &str, call: &'static str) -> Result<Instance, String> {
     let (host, port) = place::parse(text)?;
     let mut instance = Instance::from_call(call).with_address(Address::from_host(host));

@@ -1,4 +1,5 @@
-//! Addresses of host names, for the providers `dns` and `srv` and for plain names in `retry_join`.
+//! Resolves host names to addresses. Used by the `dns` and `srv` providers, and for plain host
+//! names in `retry_join`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -78,8 +79,7 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
         ..Answer::default()
     };
     if let Some(error) = known.error {
-        // Even a nonexistent name gets a retryable error kind, because the name may be created
-        // later.
+        // Both error kinds allow a retry. A name that does not exist now may be created later.
         let kind = if error.is_absence() {
             Kind::Answer
         } else {

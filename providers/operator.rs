@@ -21,7 +21,7 @@ for a complete answer, also an empty one, 1 for an error, 3 for an answer with g
 the same words. What stands in brackets is not printed: it says what happens next.
 ";
 
-/// An error as the command prints it, with one cause on each line.
+/// Formats an error as the command-line tool prints it, with one cause per line.
 fn chain(what: &str, error: &(dyn Error + 'static)) -> String {
     let causes: Vec<_> = crate::error::chain(error)
         .map(ToString::to_string)
@@ -93,7 +93,8 @@ fn names() -> Io {
     Io::new(Environment::fixed([]), dns)
 }
 
-/// Replies of a web server that serves a list.
+/// Returns example responses from a web server that was asked for an address list, each with a
+/// title.
 fn replies() -> Vec<(&'static str, Take)> {
     let expired =
         r#"{"error":"invalid_token","error_description":"The access token hush expired"}"#;

@@ -46,8 +46,8 @@ pub const HTTP_KEYS: &[Key] = &[
     PROXY,
 ];
 
-/// The options for HTTP basic and bearer authentication, for providers that have no vendor-specific
-/// credential options.
+/// The options for HTTP basic and bearer authentication. Providers use them if the vendor has no
+/// credential options of its own.
 pub const LOGIN_KEYS: &[Key] = &[
     Key::secret("basic_password", "password; with `basic_user`"),
     Key::optional("basic_password_file", "file with the password"),

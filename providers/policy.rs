@@ -10,8 +10,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::keys::Key;
 use crate::{Address, AddressKind, Contact, Fate, Host, Instance, Query, QueryError};
 
-/// The options that choose which address of an instance is joined, for use in `Provider::keys`.
-/// `addr_type` is not among them, because each provider defines its own values for it.
+/// The shared options that choose which of a machine's addresses to join. Providers include them in
+/// `Provider::keys`. `addr_type` is not shared, because its allowed values differ by provider.
 pub const ADDRESS_KEYS: &[Key] = &[
     Key::optional(
         "addr",
@@ -77,8 +77,8 @@ impl AddressPolicy {
         })
     }
 
-    /// Chooses which of the instance's addresses to join. Finds the first preferred kind that the
-    /// instance has, such as private IPv4, and keeps all addresses of that kind.
+    /// Chooses which of the instance's addresses to join. Tries each address kind, such as private
+    /// IPv4, in order of preference. Keeps all addresses of the first kind that matches.
     pub fn choose(&self, instance: &Instance) -> Fate {
         if let Some(why) = &instance.dropped {
             return Fate::Dropped(why.clone());
@@ -108,8 +108,8 @@ impl AddressPolicy {
         Fate::Kept(chosen.iter().map(contact).collect())
     }
 
-    /// Returns `true` if `address` is in the network selected by `network=`. If the query selects
-    /// no network, only the addresses of secondary interfaces are rejected.
+    /// Returns `true` if `address` is in the network selected by `network=`. Without that option,
+    /// accepts every address except those of secondary interfaces.
     fn is_in_network(&self, address: &Address) -> bool {
         match (&self.network, &address.host) {
             (None, _) => !address.is_spare,
@@ -180,7 +180,7 @@ fn port(text: &str) -> Result<Option<u16>, String> {
     }
 }
 
-/// Parses an address range, or takes the text as a network's name.
+/// Parses the value of `network=`, which is either an IP address range or a network name.
 fn network(text: &str) -> Result<Option<Network>, String> {
     if text.is_empty() {
         return Ok(None);

@@ -14,7 +14,7 @@ use crate::io::BoxFuture;
 use crate::keys::Keys;
 use crate::{AddressKind, Io, Kind, Query, QueryError, ResolveError, Secret, Seen, decode_text};
 
-/// A source of addresses. It resolves the queries that name it in `provider=`.
+/// A way to discover addresses, such as a cloud API or DNS. Users select it with `provider=<name>`.
 pub trait Provider: fmt::Debug + Send + Sync {
     /// The name, as in `provider=<name>`.
     fn name(&self) -> &'static str;
@@ -81,8 +81,8 @@ pub trait Provider: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Cost {
-    /// No load: the hosts are listed in the query or on this machine. Host names among them may
-    /// still have to be resolved.
+    /// The lookup causes no load, because it reads the hosts from the `provider=...` string or from
+    /// this machine. The caller may still have to resolve host names.
     Nothing,
     /// The lookup sends DNS queries, whose answers have a TTL.
     Names,
@@ -105,8 +105,8 @@ pub struct Pace {
     pub refused: Duration,
 }
 
-/// The description of a provider. Each string has one or a few lines, without Markdown except
-/// backticks.
+/// Describes a provider for the help text and the README. Keep each field to a few lines, and use
+/// no Markdown except backticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct About {
     /// What the provider finds, such as `running EC2 instances with a tag`.

@@ -11,8 +11,8 @@ use crate::grammar::{self, GrammarError, Pairs, Shown};
 use crate::keys::{Key, Keys, Need, nearest};
 use crate::redaction;
 
-/// The explanation of an invalid value is truncated to this many characters, because it may quote
-/// the value. The longest explanation in this crate lists instance states and has 200 characters.
+/// Maximum length of the message that says why an option's value is invalid. The message may quote
+/// user input, so it needs a limit. This crate's own messages have at most 200 characters.
 const WHY_CHARS_MAX: usize = 400;
 
 /// Why a string is not a valid query. Trying again does not help.
@@ -33,12 +33,12 @@ pub enum QueryError {
         /// The provider names to suggest: the most similar ones, or all if none is similar.
         valid: Vec<&'static str>,
     },
-    /// go-discover has this provider, and this crate does not.
+    /// The provider exists in the Go library go-discover, but this crate does not support it.
     #[error("there is no provider `{name}` here: {instead}")]
     GoneProvider {
         /// The name.
         name: &'static str,
-        /// What happened to the service, and what to use instead.
+        /// Explains why the provider is unsupported, and what to use instead.
         instead: &'static str,
     },
     /// The provider has no such key.

@@ -12,7 +12,7 @@ use crate::{ADDRESS_KEYS, HTTP_KEYS, Key, LOGIN_KEYS, Need, PROVIDERS, Provider}
 const BEGIN: &str = "<!-- reference: made from the tables of keys -->\n";
 const END: &str = "<!-- end of the reference -->\n";
 
-/// Tables that several providers share, with their titles.
+/// The groups of options that several providers accept, each with its title in the README.
 const SHARED: [(&str, &[Key]); 3] = [
     ("Addresses", ADDRESS_KEYS),
     ("HTTP", HTTP_KEYS),

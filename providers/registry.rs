@@ -1,4 +1,4 @@
-//! Sets of providers: those of this build, and those that other programs add.
+//! A registry of providers, which lets other crates add their own to the built-in ones.
 
 use crate::grammar::MASK;
 use crate::provider::{Limits, Lookup, Pace, Provider};

@@ -1,4 +1,4 @@
-//! Runs one lookup with its time limit, and decides what counts as an answer.
+//! Runs one address lookup with a timeout, and builds its result.
 //!
 //! This module sorts and deduplicates the addresses for all providers, and decides whether a lookup
 //! that failed midway returns a partial answer. An error never becomes an empty list.
@@ -55,9 +55,9 @@ fn choose(provider: &dyn Provider, policy: &AddressPolicy, seen: Seen) -> Answer
     answer
 }
 
-/// Turns the collected addresses and an optional failure into the lookup's result. A lookup that
-/// failed midway returns a partial answer. It returns the error instead if it found no addresses or
-/// if a response was malformed.
+/// Builds the final result of a lookup. If the lookup failed midway, returns the addresses found so
+/// far as a partial answer. Returns the error instead if no addresses were found or a response was
+/// malformed.
 fn finish(mut answer: Answer, failure: Option<ResolveError>) -> Result<Answer, ResolveError> {
     answer.sort_and_dedup();
     if let Some(error) = failure {

@@ -1,4 +1,4 @@
-//! Time formats for signatures, and durations as Go writes them.
+//! Formats timestamps for request signatures, and parses Go-style durations such as `1h30m`.
 //!
 //! This module does no I/O.
 

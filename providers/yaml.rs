@@ -116,7 +116,8 @@ impl Reader {
     }
 }
 
-/// Counts `value` and all values nested in it. The parser's limits bound the recursion.
+/// Counts `value` and all values nested in it. The recursion is safe, because the parser limits the
+/// size and depth of a document.
 fn size(value: &Value) -> usize {
     let parts: usize = match value {
         Value::Array(list) => list.iter().map(size).sum(),

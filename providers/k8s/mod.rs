@@ -135,8 +135,8 @@ fn path(group: &str, query: &Query, own: &str, kind: &str) -> String {
     }
 }
 
-/// Converts an in-cluster DNS name to an address; `None` if it is invalid. Appends a dot to bypass
-/// the pod's DNS search list, which also contains the domains of its node.
+/// Converts an in-cluster DNS name to an address, or returns `None` if the name is invalid. Appends
+/// a dot so that the resolver skips the pod's search domains, which include the node's domains.
 fn name(text: &str) -> Option<Address> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     place::is_name(bare).then(|| Address::name(&format!("{bare}.")))

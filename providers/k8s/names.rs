@@ -24,7 +24,8 @@ pub(super) async fn ordinals(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), 
     let [start, replicas] = ["start", "replicas"].map(|key| number(key).unwrap_or_default());
     for ordinal in start..start.saturating_add(replicas) {
         let name = format!("{stateful_set}-{ordinal}");
-        // The final dot disables the pod's search list.
+        // The trailing dot makes the name absolute, so the resolver skips the pod's DNS search
+        // domains.
         let host = format!("{name}.{service}.{namespace}.svc.{domain}.");
         let instance = Instance::from_call("count ordinals")
             .with_id(format!("{namespace}/{name}"))
@@ -69,8 +70,9 @@ pub(super) async fn service(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), R
     Ok(())
 }
 
-/// Resolves `name` to its IPv4 addresses, or else its IPv6 ones, so that a dual-stack pod is listed
-/// only once. If the query has `addr`, returns both families for that option to choose from.
+/// Resolves `name` to IPv4 addresses, and falls back to IPv6 if there are none. A dual-stack pod is
+/// thus listed only once. If the user set `addr=`, returns both families so that the option can
+/// choose.
 async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, ResolveError> {
     let is_chosen = lookup.query.value("addr").is_some();
     let mut found = Vec::new();
@@ -103,7 +105,8 @@ async fn ask(
     kind: RecordKind,
 ) -> Result<Vec<RecordData>, DnsError> {
     let question = Question {
-        // The final dot disables the pod's search list, which would cause four more queries.
+        // The trailing dot makes the name absolute. Without it, the resolver would send four more
+        // queries to try the pod's DNS search domains.
         name: format!("{name}."),
         kind,
         server: None,

@@ -42,7 +42,7 @@ struct Status {
     client_key_data: Option<String>,
 }
 
-/// Runs the program, and adds the issued credentials.
+/// Runs a kubeconfig's credential plugin, and stores the credentials that it prints in `login`.
 pub(super) async fn run(
     lookup: Lookup<'_>,
     plugin: &Plugin,
@@ -93,11 +93,11 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// The name of the cluster extension whose content is passed to the credential plugin.
+/// The name of the kubeconfig extension that holds per-cluster settings for a credential plugin.
 const CONFIG: &str = "client.authentication.k8s.io/exec";
 
-/// Describes the cluster to a credential plugin that calls the Kubernetes API itself. Root
-/// certificates are passed inline, not as a file path.
+/// Builds the cluster connection details that are passed to a credential plugin. Some plugins need
+/// them to call the Kubernetes API. Root certificates are included inline, not as a file path.
 fn cluster_info(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
     let mut extensions = cluster.extensions.iter().flatten();
     let config = extensions.find(|one| one.name == CONFIG);

@@ -14,13 +14,14 @@ use crate::{Address, Instance};
 
 pub(super) const OPERATION: &str = "list pods";
 
-/// The annotation with the name or number of a pod's port.
+/// The pod annotation that sets which port to join, by name or by number.
 const PORT: &str = "consul.hashicorp.com/auto-join-port";
 
-/// The label with the zone. Newer clusters copy it from a node to its pods.
+/// The Kubernetes label for the availability zone. Newer clusters copy this label from each node to
+/// its pods.
 const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// The fields of a pod that are read.
+/// A Kubernetes pod, with only the fields that this provider needs.
 #[derive(Debug, Deserialize)]
 pub(super) struct Pod {
     metadata: Metadata,
@@ -95,8 +96,9 @@ struct Condition {
 }
 
 impl Pod {
-    /// Kind and name of the pod's controller. A `ReplicaSet` named `<deployment>-<template hash>`
-    /// counts as its Deployment, so that old and new pods find each other during a rollout.
+    /// Returns the kind and name of the pod's controller. For a `ReplicaSet` named
+    /// `<deployment>-<template hash>`, returns its Deployment instead. Old and new pods can then
+    /// find each other during a rollout, although they are in different replica sets.
     pub(super) fn controller(&self) -> Option<String> {
         let mut owners = self.metadata.owner_references.iter().flatten();
         let Owner { kind, name, .. } = owners.find(|one| one.controller == Some(true))?;
@@ -153,8 +155,9 @@ impl Status {
         conditions.all(|one| one.kind != "Ready" || one.status == "True")
     }
 
-    /// The addresses of the pod or of its node, in their order. All count as private, because they
-    /// belong to the cluster's network, whatever their range is.
+    /// Returns the pod's IP addresses, or its node's if `wanted` asks for those. Keeps the API's
+    /// order. Even addresses in a public range count as private, because they belong to the
+    /// cluster's network.
     fn addresses(&self, wanted: &Wanted) -> Vec<Address> {
         let (first, all) = if wanted.place == AddressSource::Node {
             (&self.host_ip, &self.host_ips)
@@ -187,8 +190,9 @@ impl Spec {
         super::name(&format!("{hostname}.{subdomain}.{namespace}.svc.{domain}"))
     }
 
-    /// The port to join: from the pod's `auto-join-port` annotation, or else from the query. An
-    /// error is the reason to exclude the pod.
+    /// Finds the port to join on this pod. The pod's `auto-join-port` annotation takes precedence
+    /// over the option `port_name=`. If the port does not exist, returns a message that explains
+    /// why the pod is skipped.
     fn port(&self, annotation: Option<&str>, wanted: &Wanted) -> Result<Option<u16>, String> {
         if wanted.has_port {
             return Ok(None);

@@ -62,8 +62,8 @@ struct Port {
     port: Option<u16>,
 }
 
-/// Maps each endpoint's id to its index among the instances found so far, so that a pod in several
-/// `EndpointSlices` yields one instance.
+/// Deduplicates pods that appear in several `EndpointSlices`. Maps each endpoint's id to its index
+/// in the list of instances found so far.
 #[derive(Debug, Default)]
 pub(super) struct Merged {
     indexes: HashMap<String, usize>,
@@ -83,7 +83,8 @@ impl Merged {
         for endpoint in slice.endpoints.iter().flatten() {
             let found = endpoint.instance(namespace, service, &port, wanted);
             let id = found.id.clone().unwrap_or_default();
-            // Verify the id at the stored index, which may be stale if the listing was restarted.
+            // If this pod is already in `seen`, merge the two entries. Compare their ids first,
+            // because the saved index may be stale if the listing was restarted.
             let place = self.indexes.get(&id).copied();
             let known = place.and_then(|place| seen.get_mut(place));
             if let Some(known) = known.filter(|known| known.id == found.id) {
@@ -96,8 +97,8 @@ impl Merged {
     }
 }
 
-/// Merges two endpoints of the same pod. The pod is used if at least one of the endpoints is
-/// usable.
+/// Merges two endpoints that belong to the same pod. The pod is excluded only if both endpoints
+/// are.
 fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
     for address in found.addresses {
         if known.addresses.iter().all(|one| one.host != address.host) {
@@ -107,7 +108,8 @@ fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
     known.dropped = known.dropped.take().filter(|_| found.dropped.is_some());
     known.port = known.port.or(found.port);
     known.zone = known.zone.take().or(found.zone);
-    // Keep one address per pod. Prefer IPv4, so that every lookup picks the same one.
+    // Unless both IP families were requested, use only the IPv4 address of a dual-stack pod. A
+    // fixed preference makes every lookup pick the same address.
     let is_v4 = |one: &Address| one.kind == Some(AddressKind::PrivateV4);
     let has_v4 = known.addresses.iter().any(is_v4);
     for address in &mut known.addresses {
@@ -117,8 +119,8 @@ fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
 }
 
 impl Slice {
-    /// Finds the port that the query's `port_name` names. An error is the reason to exclude this
-    /// slice's endpoints.
+    /// Looks up the port number for the option `port_name=`. If this slice has no such port,
+    /// returns a message that explains why its endpoints are skipped.
     fn port(&self, wanted: &Wanted) -> Result<Option<u16>, String> {
         let Some(name) = wanted.port_name.as_ref().filter(|_| !wanted.has_port) else {
             return Ok(None);
@@ -168,7 +170,8 @@ impl Endpoint {
     }
 }
 
-/// The address of an endpoint. In slices of type `FQDN` it is a name.
+/// Parses an endpoint's address. It is an IP address, or a DNS name if the `EndpointSlice` has type
+/// `FQDN`.
 fn address(text: &str) -> Option<Address> {
     match text.parse() {
         Ok(ip) => Some(Address::private(ip)),
@@ -177,7 +180,8 @@ fn address(text: &str) -> Option<Address> {
 }
 
 impl Conditions {
-    /// The name of the endpoint's state, and the reason if the endpoint is left out.
+    /// Returns the endpoint's state, such as `ready`. If the endpoint must not be joined, also
+    /// returns why.
     fn state(self, wanted: &Wanted) -> (&'static str, Option<String>) {
         if self.terminating == Some(true) {
             return ("terminating", Some("is terminating".to_owned()));

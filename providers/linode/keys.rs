@@ -45,8 +45,8 @@ const STATES: &[&str] = &[
     "shutting_down",
 ];
 
-/// The kind of address to use by default. Provider-independent code overrides it if `address_type`
-/// is a standard value such as `public_v4`.
+/// Selects a Linode's private IPv4 address by default. A standard option such as
+/// `address_type=public_v4` overrides this default, and is handled outside this provider.
 pub(super) const ORDER: &[AddressKind] = &[AddressKind::PrivateV4];
 
 /// Whether the query wants only addresses in a VPC.
@@ -54,8 +54,8 @@ pub(super) fn wants_vpc(query: &Query) -> bool {
     query.value("address_type") == Some("vpc_v4")
 }
 
-/// Whether the query would use this Linode's private IPv4 address, but the Linode has none. For
-/// example, with `addr=public_v4,private_v4` this is true only if the Linode has neither kind.
+/// Returns `true` if joining this Linode requires a private IPv4 address that it does not have. For
+/// example, `addr=public_v4,private_v4` requires one only if the Linode has no public IPv4 address.
 pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
     let private = AddressKind::PrivateV4.as_str();
     let order = query.value("addr").or_else(|| query.value("address_type"));

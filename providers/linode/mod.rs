@@ -82,7 +82,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let call = rest.get(VPC, "v4/vpcs/ips");
         match all::<reply::VpcAddress>(VPC, call).await {
             Ok(addresses) => reply::add_vpc(lookup.query, &mut found, &addresses),
-            // Return a partial result: some Linodes may have a usable address outside a VPC.
+            // The token lacks permission to list VPC addresses. Return a partial result, because
+            // some Linodes may have other usable addresses.
             Err(error) if error.kind() == Kind::Denied => seen.gap("addresses in VPCs", error),
             Err(error) => return Err(error),
         }
@@ -91,8 +92,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Whether the list of VPC addresses is needed: the query wants them, or a Linode has no other
-/// usable address.
+/// Returns `true` if VPC addresses must be fetched, which takes an extra request. They are needed
+/// if the user asked for a VPC or a specific network, or if a Linode lacks a required private
+/// address.
 fn needs_vpc(query: &Query, found: &[Instance]) -> bool {
     let is_without =
         |linode: &Instance| linode.dropped.is_none() && keys::lacks_private(query, linode);

@@ -1,4 +1,4 @@
-//! Response types for the lists, and their conversion to instances.
+//! Response types for the Linode API's lists of machines and VPC addresses.
 //!
 //! This module does no I/O.
 
@@ -31,7 +31,8 @@ pub(super) struct Linode {
     ipv6: Option<String>,
 }
 
-/// An address in a VPC. Entries for ranges, and for things other than Linodes, lack some fields.
+/// One entry in the API's list of VPC addresses. Some fields are absent if the entry is an address
+/// range or does not belong to a Linode.
 #[derive(Debug, Deserialize)]
 pub(super) struct VpcAddress {
     address: Option<IpAddr>,
@@ -64,7 +65,8 @@ pub(super) fn filter(query: &Query) -> String {
 }
 
 impl Linode {
-    /// Converts to an [`Instance`], marked as excluded if it does not match.
+    /// Converts this Linode to an [`Instance`]. Marks it as excluded unless `status=` allows its
+    /// state. The default is `running`.
     pub(super) fn instance(self, query: &Query) -> Instance {
         let dropped = keys::exclusion_reason(query, &self.status);
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());

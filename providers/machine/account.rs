@@ -61,7 +61,7 @@ impl Account {
     }
 }
 
-/// The access key from the query or the environment.
+/// Reads the access key from the `provider=...` string or from the environment.
 async fn pair(rest: &Rest<'_>) -> Result<Option<KeyPair>, ResolveError> {
     let lookup = rest.lookup();
     let secret = lookup.secret("access_key_secret").await?;

@@ -25,8 +25,8 @@ pub(crate) enum Cloud {
     Proxmox,
 }
 
-/// Each cloud with its `cloud=` value and its display name. If a cloud has a provider, `provider=`
-/// takes the same value as `cloud=`.
+/// Lists each cloud with its short name, as used in `cloud=`, and its display name. The cloud's
+/// provider, if any, has the same short name.
 const NAMES: [(Cloud, &str, &str); 19] = [
     (Cloud::Kubernetes, "k8s", "Kubernetes"),
     (Cloud::Ecs, "ecs", "Amazon ECS"),

@@ -37,7 +37,8 @@ pub(super) const FILES: [&str; 4] = [
 pub(super) const VARIABLES: [&str; 2] =
     ["ECS_CONTAINER_METADATA_URI_V4", "KUBERNETES_SERVICE_HOST"];
 
-/// Maximum size of a file that is read. A kernel command line is at most 4 KiB.
+/// Size limit for each file read to detect the cloud. One such file is the kernel command line,
+/// which is at most 4 KiB.
 const BYTES_MAX: usize = 4 << 10;
 
 /// The firmware strings, file contents and environment variables that reveal this machine's cloud.

@@ -49,8 +49,8 @@ pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance
     }
 }
 
-/// Returns the ids of all machines in the same instance group as the machine named by `group_of=`.
-/// Returns `None` if the query has no such key. `machines` yields each machine's id and group id.
+/// Resolves the option `group_of=<machine id>` to the ids of all machines in that machine's group.
+/// Returns `None` if the option is not set. `machines` yields each machine's id and group id.
 pub(crate) fn members<'a>(
     rest: &Rest<'_>,
     kind: &str,

@@ -47,10 +47,12 @@ struct Issued {
 #[derive(Debug, Clone, Copy)]
 enum Auth {
     Nothing,
-    /// A header with a fixed value, which guards against server-side request forgery.
+    /// Requests carry a header with this name and value. The metadata service requires the header
+    /// to prevent server-side request forgery.
     Header(&'static str, &'static str),
-    /// Requests carry a session token. The fields are the path for requesting a token, the name of
-    /// the header for its lifetime, and the name of the header for the token itself.
+    /// Requests carry a session token. The first field is the path that issues tokens. The second
+    /// names the header that sets a new token's lifetime. The third names the header that carries
+    /// the token.
     Token(&'static str, &'static str, &'static str),
 }
 
@@ -138,7 +140,7 @@ impl<'a> Metadata<'a> {
         Ok(Secret::new(issued.access_token))
     }
 
-    /// The id of the machine in AWS, Alibaba, Tencent, IBM, Exoscale or Hetzner.
+    /// Fetches this machine's id. Supports AWS, Alibaba, Tencent, IBM, Exoscale and Hetzner.
     pub(crate) async fn id(&self) -> Result<String, ResolveError> {
         match self.cloud {
             Cloud::Ibm => self.ibm_field("/id").await,

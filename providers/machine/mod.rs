@@ -35,10 +35,10 @@ pub(crate) async fn inside<'a>(
     }
 }
 
-/// Returns the region to search. `key` is the query key that sets the region.
+/// Returns the cloud region to search. `key` names the `provider=...` option that sets the region.
 ///
-/// If the query lacks that key, uses this machine's region. The vendor's environment variable is
-/// the last resort, because it is often set to a different region for other tools.
+/// If that option is absent, uses this machine's region. The vendor's environment variable is the
+/// last resort, because it is often set to a different region for other tools.
 pub(crate) async fn region(
     rest: &Rest<'_>,
     cloud: Cloud,
@@ -82,9 +82,9 @@ fn region_error(rest: &Rest<'_>, cause: &str) -> ResolveError {
         .with("cause", cause)
 }
 
-/// Records that the provider used `place` as the default for `key`, such as a region or project. If
-/// the lookup finds nothing, the user is told this value and its origin. Does nothing if the query
-/// sets `key`.
+/// Records that the option `key`, such as `region`, defaulted to the value `place`. If the lookup
+/// finds nothing, the user is told which default was used and where it came from. Does nothing if
+/// the user set the option in the `provider=...` string.
 pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
     if lookup.query.value(key).is_some() {
         return;

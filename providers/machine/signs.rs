@@ -10,8 +10,8 @@
 
 use super::{Cloud, Facts};
 
-/// A detection rule. The first field names an entry of [`Facts`]: a firmware string, a file or an
-/// environment variable.
+/// A rule for detecting which cloud this machine runs in. The first field names the entry of
+/// [`Facts`] to test: a firmware string, a file or an environment variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sign {
     /// The entry exists, with any value.
@@ -22,12 +22,14 @@ pub(crate) enum Sign {
     Begins(&'static str, &'static str),
     /// The entry contains the second field.
     Has(&'static str, &'static str),
-    /// The entry contains the second field as a whitespace-separated word.
+    /// Matches if the named firmware string, file or variable contains the given word. Words are
+    /// separated by whitespace.
     Word(&'static str, &'static str),
 }
 
-/// The cloud detection rules. The first match wins, so Kubernetes and ECS come before the clouds
-/// that host them. Likewise, a vendor comes before the virtualisation platform that it uses.
+/// The rules that detect which cloud this machine runs in. The first match wins, so Kubernetes and
+/// ECS come before the clouds that host them. Likewise, specific vendors come before platforms such
+/// as `OpenStack`.
 pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Kubernetes, Sign::Present("KUBERNETES_SERVICE_HOST")),
     (Cloud::Ecs, Sign::Present("ECS_CONTAINER_METADATA_URI_V4")),
@@ -36,8 +38,8 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Aws, Sign::Is("sys_vendor", "Amazon EC2")),
     // Instance types based on Xen.
     (Cloud::Aws, Sign::Begins("/sys/hypervisor/uuid", "ec2")),
-    // The digits are ASCII for `MSFT AZURE VM`. The vendor `Microsoft Corporation` does not
-    // identify Azure, because every Hyper-V machine has it.
+    // This asset tag encodes `MSFT AZURE VM` in decimal ASCII. Matching the vendor `Microsoft
+    // Corporation` instead would also match Hyper-V machines outside Azure.
     (
         Cloud::Azure,
         Sign::Is("chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77"),
@@ -61,7 +63,8 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     ),
     (Cloud::Ibm, Sign::Has("chassis_asset_tag", "ibmcloud")),
     (Cloud::DigitalOcean, Sign::Is("sys_vendor", "DigitalOcean")),
-    // Only cloud servers show this vendor name. Dedicated servers show the maker of their board.
+    // This matches only Hetzner's cloud servers. Its dedicated servers report the motherboard maker
+    // as `sys_vendor`.
     (Cloud::Hetzner, Sign::Is("sys_vendor", "Hetzner")),
     (Cloud::Linode, Sign::Is("sys_vendor", "Linode")),
     (Cloud::Linode, Sign::Is("sys_vendor", "Akamai")),

@@ -49,8 +49,8 @@ const OPERATION: &str = "query the local network";
 /// Interval between queries, the minimum that RFC 6762, section 5.2 allows.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// The lookup ends after this many one-second query rounds bring no new records, provided that it
-/// has found an instance. This leaves time for responders that delay their reply by half a second.
+/// Once the lookup has found an instance, it ends after this many one-second rounds with no new
+/// records. The wait leaves time for responders that delay their reply by half a second.
 const QUIET_ROUNDS: u32 = 2;
 
 /// The default timeout, as in go-discover.
@@ -131,7 +131,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         quiet = if records.len() > before { 0 } else { quiet + 1 };
     }
     if records.is_empty() {
-        // Silence does not prove that there are no instances, so fail instead of returning none.
+        // No host responded, which does not prove that the service has no instances. Return an
+        // error rather than an empty list.
         let error = error(Kind::Answer).with("service", &text);
         return Err(error.with("reply", "no host on the local network responded"));
     }

@@ -1,5 +1,5 @@
-//! Collects the records of a service: its instances, their hosts and addresses, and what is still
-//! missing.
+//! Assembles mDNS records into the instances of a service, with their hosts and addresses. Also
+//! tracks which records still have to be requested.
 //!
 //! This module does no I/O.
 
@@ -13,11 +13,12 @@ use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use super::OPERATION;
 use crate::{Address, Instance};
 
-/// Class IN with the unicast-response bit set (RFC 6762, section 5.4).
+/// The DNS class for our questions: `IN`, plus the top bit, which asks for a unicast response (RFC
+/// 6762, section 5.4).
 const CLASS: u16 = 0x8001;
 
-/// Each mDNS query asks for the service's instances, plus at most this many missing records. With
-/// 60-byte names, the query then still fits into one packet.
+/// Maximum number of follow-up questions in one mDNS query. They ask for the ports and addresses of
+/// instances already found. With 60-byte names, this many questions still fit in one packet.
 const QUESTIONS_MAX: usize = 16;
 
 /// Port and host of an instance.
@@ -27,7 +28,8 @@ type Target = (u16, Name);
 #[derive(Debug)]
 pub(super) struct Records {
     service: Name,
-    /// The instances by name, with port and host once those are known.
+    /// The service instances found so far, by name. A value is `None` until an SRV record supplies
+    /// the host and port.
     instances: BTreeMap<Name, Option<Target>>,
     addresses: BTreeMap<Name, BTreeSet<IpAddr>>,
 }

@@ -16,7 +16,8 @@ const LOG_IN: &str = "find the credentials";
 /// Maximum size of a configuration or key file. A profile is about 500 bytes.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// The domain of Oracle's commercial realm. Other realms have their own domains.
+/// The API domain of Oracle's commercial cloud. Oracle's other clouds ("realms") have their own
+/// domains.
 const DOMAIN: &str = "oraclecloud.com";
 
 /// What the metadata service reports about this machine.
@@ -34,7 +35,8 @@ struct Realm {
     realm_domain_component: Option<String>,
 }
 
-/// Creates a signing client for the region's API. Also returns the compartment to search.
+/// Creates an Oracle Cloud API client that signs its requests. Also returns the id of the
+/// compartment (Oracle's resource group) to search for instances.
 pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), ResolveError> {
     let rest = Rest::open(lookup, &format!("https://iaas.{DOMAIN}")).await?;
     let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
@@ -98,7 +100,8 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
     let failed = || ResolveError::new(Kind::Credentials, NAME, LOG_IN).with("file", &path);
     let files = lookup.io.files();
     let file = match files.read(Path::new(&path), FILE_BYTES_MAX).await {
-        // Ignore an unreadable default file: services often run with another user's `HOME`.
+        // Treat a missing or unreadable `~/.oci/config` as no configuration. Services often run
+        // with `HOME` set to another user's directory.
         Err(FileError::Absent { .. } | FileError::Failed { .. }) if given.is_none() => {
             return Ok(None);
         }
@@ -136,7 +139,8 @@ fn section(text: &str, wanted: &str) -> Option<BTreeMap<String, String>> {
     Some(all)
 }
 
-/// Creates a signer from the user's private key that the profile names.
+/// Creates a request signer for an Oracle Cloud user. `profile` is a section of Oracle's
+/// configuration file, and points to the user's private key.
 async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<Rsa, ResolveError> {
     let failed = |cause| ResolveError::new(Kind::Credentials, NAME, LOG_IN).with("cause", cause);
     let value = |key| profile.get(key).filter(|value| !value.is_empty());

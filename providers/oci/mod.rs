@@ -145,8 +145,8 @@ async fn all<T: DeserializeOwned>(
     }
 }
 
-/// Fetches the addresses of an instance's network interfaces, unless the instance is excluded.
-/// Returns its id with the result.
+/// Fetches the addresses of an instance's network interfaces, unless the instance was filtered out.
+/// Also returns the instance's id, even on failure.
 async fn with_addresses(
     rest: &Rest<'_>,
     mut instance: Instance,

@@ -18,7 +18,7 @@ use crate::{Kind, ResolveError, Rest, auth};
 
 const LOG_IN: &str = "log in as the instance";
 
-/// The text before the tenancy's id in the subject of the certificate.
+/// The prefix of the tenancy (Oracle account) id in the subject of an instance's certificate.
 const TENANT: &[u8] = b"opc-tenant:";
 
 /// The DER-encoded RSA algorithm identifier of a `SubjectPublicKeyInfo` (RFC 8017, appendix A.1).
@@ -31,7 +31,8 @@ struct Issued {
     token: String,
 }
 
-/// Exchanges the instance's certificate for a token at the region's server.
+/// Logs in to Oracle Cloud as this machine, by exchanging the machine's certificate for a token.
+/// `server` is the region's authentication service.
 pub(super) async fn log_in(
     server: &Rest<'_>,
     metadata: &Metadata<'_>,
@@ -63,15 +64,16 @@ pub(super) async fn log_in(
     })
 }
 
-/// The content of a PEM file without its first and last line, on one line.
+/// Returns the Base64 body of a PEM file as one line, without the `BEGIN` and `END` markers.
 fn inner(pem: &[u8]) -> String {
     let text = String::from_utf8_lossy(pem);
     let lines = text.lines().filter(|line| !line.starts_with("-----"));
     lines.map(str::trim).collect()
 }
 
-/// Extracts the tenancy id from a DER certificate. The byte before [`TENANT`] holds the length of
-/// that prefix plus the id.
+/// Extracts the tenancy (Oracle account) id from a DER certificate by searching for the prefix
+/// [`TENANT`]. The prefix and the id form one DER string, so the preceding byte gives their total
+/// length.
 fn tenancy(certificate: &[u8]) -> Option<String> {
     let mut windows = certificate.windows(TENANT.len());
     let at = windows.position(|window| window == TENANT)?;
@@ -88,7 +90,7 @@ fn fingerprint(certificate: &[u8]) -> String {
     bytes.join(":")
 }
 
-/// Wraps an RSA key in a `SubjectPublicKeyInfo`, as certificates contain it.
+/// Encodes an RSA public key as a `SubjectPublicKeyInfo`, the format used in X.509 certificates.
 fn public_key(rsa: &[u8]) -> Vec<u8> {
     const SEQUENCE: u8 = 0x30;
     const BITS: u8 = 0x03;

@@ -25,7 +25,7 @@ pub(super) struct Machine {
     defined_tags: Option<BTreeMap<String, Namespace>>,
 }
 
-/// The connection between a network interface and its instance.
+/// Links a network interface to the instance that it is attached to.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Attachment {
@@ -51,7 +51,8 @@ struct Failure {
     code: String,
 }
 
-/// Classifies a response. The API also responds with "not found" if a permission is missing.
+/// Returns the kind of error in a response, or `None` for success. Oracle reports a missing
+/// permission as `NotAuthorizedOrNotFound`, so that code counts as "permission denied".
 pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let failure = serde_json::from_slice::<Failure>(&reply.body);
@@ -95,7 +96,7 @@ impl Machine {
 }
 
 impl Attachment {
-    /// The id of the network interface, if it belongs to this instance.
+    /// Returns the network interface's id if the interface is attached to `instance`.
     pub(super) fn of(&self, instance: &str) -> Option<&str> {
         let is_there = self.instance_id == instance && self.lifecycle_state == "ATTACHED";
         self.vnic_id.as_deref().filter(|_id| is_there)
@@ -103,8 +104,8 @@ impl Attachment {
 }
 
 impl Vnic {
-    /// The addresses of the network interface. Those of a secondary interface are used only if
-    /// `network=` selects them.
+    /// Returns this network interface's addresses. If it is not the machine's primary interface,
+    /// they are used only when `network=` selects them.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let private = self.private_ip.map(Address::private);
         let public = self.public_ip.map(Address::public);

@@ -1,7 +1,7 @@
 //! The keys of `provider=os`.
 //!
-//! This module does no I/O. The variables are those of `OpenStack`'s own tools, as in the file
-//! `openrc` that clouds offer for download.
+//! This module does no I/O. The keys fall back to the same environment variables that `OpenStack`'s
+//! own tools read. Clouds offer an `openrc` file that sets these variables.
 
 use crate::machine::group;
 use crate::options::check_url;

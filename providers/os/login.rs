@@ -1,4 +1,4 @@
-//! Logs in, and finds the compute service of a region.
+//! Logs in to `OpenStack`, and finds the URL of the compute API for a region.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -81,8 +81,8 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
     Ok(rest.at(&url)?.with_header("x-auth-token", &token))
 }
 
-/// Builds the `identity` object of a login request. Also returns its secret, to be masked in
-/// errors.
+/// Builds the `identity` object of a login request. Also returns the password or other secret in
+/// that object, so that the caller can redact it from errors.
 async fn identity(rest: &Rest<'_>) -> Result<(Value, Secret), ResolveError> {
     let lookup = rest.lookup();
     if let Some(id) = lookup.value("application_credential_id") {
@@ -113,8 +113,8 @@ async fn identity(rest: &Rest<'_>) -> Result<(Value, Secret), ResolveError> {
     Ok((json!({"methods": ["token"], "token": token}), secret))
 }
 
-/// The project for which the token is requested; `None` for an application credential, which
-/// belongs to one project.
+/// Builds the `scope` object of a login request, which selects the project. Returns `None` for an
+/// application credential, because it is already tied to one project.
 async fn scope(rest: &Rest<'_>) -> Result<Option<Value>, ResolveError> {
     let lookup = rest.lookup();
     if lookup.value("application_credential_id").is_some() {
@@ -147,13 +147,15 @@ fn domain(lookup: Lookup<'_>, variable: &str) -> Value {
         (None, Some(name)) => json!({"name": name}),
         (None, None) => match lookup.io.environment().value(variable) {
             Some(name) => json!({"name": name}),
-            // Fall back to the domain that every OpenStack installation starts with.
+            // No identity domain is configured. Use `default`, which OpenStack creates during
+            // installation.
             None => json!({"id": "default"}),
         },
     }
 }
 
-/// The public URL of the compute service in a region, and the region.
+/// Finds the compute service in the catalogue that came with the login token. Returns the service's
+/// public URL and its region.
 fn endpoint(
     rest: &Rest<'_>,
     token: Token,

@@ -56,8 +56,8 @@ impl Provider for OpenStack {
     }
 
     fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        // Fall back to public addresses: on some networks, such as OVH's `Ext-Net`, a server's
-        // fixed address is public.
+        // Fall back to public addresses, because some networks give a server a public address
+        // directly. OVH's `Ext-Net` is an example.
         &AddressKind::ALL
     }
 
@@ -99,8 +99,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
 }
 
-/// The ids of all servers in the same server group as the `group_of=` server; `None` if that option
-/// is not set.
+/// Resolves the option `group_of=<server id>` to the ids of all servers in that server's group.
+/// Returns `None` if the option is not set.
 async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

@@ -52,7 +52,8 @@ struct Port {
 }
 
 impl Page {
-    /// The last server's id, if there is another page.
+    /// Returns the cursor for the next page, which is the id of this page's last server. Returns
+    /// `None` on the last page.
     pub(super) fn next(&self) -> Option<String> {
         let mut links = self.servers_links.iter().flatten();
         let is_next = links.any(|link| link.rel == "next");
@@ -62,8 +63,8 @@ impl Page {
 }
 
 impl Server {
-    /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the metadata
-    /// entry.
+    /// Converts this server to an [`Instance`]. Marks it as excluded if it is not running, or if
+    /// its metadata lacks `key=value`.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.metadata.unwrap_or_default();
         let dropped = if !key.is_empty() && tags.get(key).is_none_or(|found| found != value) {
@@ -95,7 +96,8 @@ impl Port {
     fn address(&self) -> Option<Address> {
         let ip = self.addr?;
         Some(match self.kind.as_deref() {
-            // A public address that is forwarded to a fixed address of the same server.
+            // A floating IP is a public address that OpenStack forwards to one of the server's own
+            // addresses.
             Some("floating") => Address::public(ip),
             _ => Address::of(ip),
         })

@@ -1,4 +1,4 @@
-//! Virtual machines and containers of a Proxmox cluster with a tag.
+//! Finds tagged virtual machines and containers in a Proxmox cluster.
 //!
 //! Proxmox VE's API, <https://pve.proxmox.com/pve-docs/api-viewer/>, read 2026: one list of all
 //! guests, and one call for the addresses of each. A virtual machine's addresses come from its
@@ -47,7 +47,8 @@ const ADDRESSES: &str = "list addresses of a guest";
 /// The port of the API.
 const PORT: u16 = 8006;
 
-/// Maximum number of concurrent requests. By default a node handles three and queues the rest.
+/// Maximum number of concurrent API requests. By default, a Proxmox host serves three requests at a
+/// time and queues the rest.
 const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]
@@ -83,7 +84,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let host = match lookup.query.value("host") {
         Some(host) if host.contains(':') => format!("https://{host}"),
         Some(host) => format!("https://{host}:{PORT}"),
-        // Fall back to the variable in which other Proxmox tools expect the API's URL.
+        // Fall back to the environment variable that other Proxmox tools use for the API's URL.
         None => match lookup.io.environment().value("PROXMOX_VE_ENDPOINT") {
             Some(url) => url,
             None if lookup.query.value("endpoint").is_some() => String::new(),
@@ -120,7 +121,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Fetches a guest's addresses, unless the guest is excluded. Returns its id with the result.
+/// Fetches the addresses of a virtual machine or container, unless it was filtered out. Also
+/// returns its id, even on failure.
 async fn with_addresses(
     rest: &Rest<'_>,
     guest: reply::Guest,

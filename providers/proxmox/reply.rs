@@ -32,7 +32,8 @@ pub(super) struct Agent {
     pub(super) result: Vec<Interface>,
 }
 
-/// A network interface, reported by the guest agent or by the host.
+/// A network interface of a virtual machine or container. The QEMU guest agent reports it for a
+/// virtual machine, and the Proxmox host reports it for a container.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Interface {
@@ -48,8 +49,8 @@ struct Ip {
     ip_address: String,
 }
 
-/// Prefixes of interfaces that belong to containers within the guest. Their addresses cannot be
-/// reached from outside.
+/// Name prefixes of the network interfaces that container tools, such as Docker, create inside a
+/// Proxmox guest. Other machines cannot reach these interfaces.
 const CONTAINER_PREFIXES: &[&str] = &[
     "br-", "cali", "cilium", "cni", "docker", "flannel", "veth", "virbr",
 ];
@@ -59,9 +60,9 @@ struct Failure {
     message: Option<String>,
 }
 
-/// Classifies the response to a request for a virtual machine's addresses. Proxmox reports a
-/// missing guest agent with status 500, which is not treated as an error. Older versions give no
-/// reason in the body, so a 500 without a reason is also taken as a missing guest agent.
+/// Classifies the response to a request for a virtual machine's addresses. If the QEMU guest agent
+/// is not running, Proxmox responds with status 500. This case is not treated as an error. Neither
+/// is a 500 with no explanation, because older Proxmox versions give none.
 pub(super) fn judge_machine(reply: &Reply) -> Option<Kind> {
     let has_no_agent = |text: String| {
         text.contains("not running") || text.contains("No QEMU guest agent configured")
@@ -120,7 +121,7 @@ impl Guest {
 }
 
 impl Interface {
-    /// The interface's addresses that can be reached from outside.
+    /// Returns this interface's addresses, except those that other machines cannot reach.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let is_inner = CONTAINER_PREFIXES
             .iter()

@@ -41,8 +41,8 @@ pub(crate) fn value(provider: &str, key: &str, value: &str, all: &[Table]) -> St
     for_provider(provider, all).redact_value(key, value)
 }
 
-/// Returns one value of a parsed query with its secrets redacted. `keys` are the key definitions of
-/// the query's provider.
+/// Redacts the secrets in the value of one `key=value` option. `keys` are the provider's option
+/// definitions, which say what is secret.
 pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
     let redactor = Redactor {
         own: Some(keys),
@@ -60,8 +60,8 @@ pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     shown.chars().map(visible).collect()
 }
 
-/// Redacts `name`, a key quoted in an error, if it could be part of a secret. For example, in
-/// `password=open sesame` the parser takes `sesame` for a key.
+/// Redacts a key name that an error is about to quote, if the name could be part of a secret. For
+/// example, in `password=open sesame` the parser mistakes `sesame` for a key.
 ///
 /// `name` stays visible if it is a known key, or if the redacted form of `text` shows it anyway.
 fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {

@@ -69,14 +69,14 @@ impl Redactor<'_> {
             .flatten()
     }
 
-    /// Whether the provider that the config string names accepts the key `name`.
+    /// Returns `true` if `name` is a valid option for the provider selected by `provider=`.
     pub(super) fn accepts(&self, name: &str) -> bool {
         name == "provider" || self.own_keys().any(|key| key.name == name)
     }
 
-    /// Returns `true` if the value of the key `name` is secret. If the selected provider declares
-    /// the key, that declaration decides. Otherwise the key is secret if any provider says so, or
-    /// if `name` looks like a secret's name.
+    /// Returns `true` if the option `name` holds a secret. If the selected provider defines the
+    /// option, uses that definition. Any other option is secret if some provider marks it as
+    /// secret, or if its name suggests a secret.
     pub(super) fn is_secret(&self, name: &str) -> bool {
         match self.own_keys().find(|key| key.name == name) {
             Some(key) => key.secret,
@@ -144,9 +144,9 @@ impl Redactor<'_> {
             let is_public = self.accepts(key) && !self.is_secret(key);
             let parts = self.value_masks(key, value);
             follows_mask = !is_public || !parts.is_empty();
-            // `parts` holds the secret ranges of the unescaped value. Escape sequences shift these
-            // offsets in the original text. If such a value contains any secret, redact the whole
-            // value.
+            // `parts` locates the secrets in the unescaped value. If the original text has escape
+            // sequences, those offsets do not apply to it, so a secret is hidden by redacting the
+            // whole value.
             let raw = text
                 .get(value_at.clone())
                 .filter(|raw| is_public && !raw.contains('\\'));
@@ -163,8 +163,8 @@ impl Redactor<'_> {
     /// The byte ranges to redact in an otherwise public value, such as the password in a URL.
     fn value_masks(&self, name: &str, value: &str) -> Vec<Range<usize>> {
         let urls = Urls::of(value);
-        // If the value is invalid, hide everything after the first `=` in it. The key may expect
-        // the name of an environment variable, and the user may have written `NAME=secret`.
+        // If the value is invalid, hide everything after its first `=`. For example, a user may
+        // write `NAME=secret` where only the name of an environment variable is expected.
         let is_invalid = self
             .own_keys()
             .any(|key| key.name == name && key.judge(value).is_err());

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-/// The positions of the URLs in a string, and of their parts that must be redacted.
+/// Records where the URLs in a string are, and which parts of them must be redacted.
 #[derive(Debug, Default)]
 pub(super) struct Urls {
     /// The byte range of each URL, excluding the scheme before `://`.
@@ -144,7 +144,7 @@ pub(super) fn replaced(text: &str, masks: &[Range<usize>], mask: &str) -> String
     shown
 }
 
-/// A run of characters between white space and equals signs.
+/// A piece of text delimited by whitespace or `=`. For example, `a=b c` has three words.
 pub(super) struct Word<'a> {
     /// The word without surrounding quotes.
     pub(super) text: &'a str,

@@ -11,8 +11,9 @@ use super::verdict::{is_transient, pause};
 use crate::io::{HttpError, Reply, Request};
 use crate::{Kind, ResolveError};
 
-/// Maximum number of attempts per call. A call must survive four failures in a row (two throttled
-/// responses, a 5xx and a connection reset), and this leaves one attempt to spare.
+/// Maximum number of attempts per API call. The goal is to survive four failures in a row: two
+/// throttled responses, a 5xx and a connection reset. That takes five attempts, and the sixth is a
+/// margin.
 const ATTEMPTS_MAX: u32 = 6;
 
 /// Initial backoff, doubled with each attempt. The actual delay is a random 50 to 100 % of it.
@@ -22,13 +23,13 @@ const BACKOFF_INITIAL: Duration = Duration::from_millis(250);
 /// API requests may be longer.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// When the API throttles a call, the retry waits for the requested delay plus a random extra. This
-/// is the maximum extra for the first retry. It doubles with each attempt.
+/// Maximum jitter before the first retry of a throttled call. It doubles with each attempt. The
+/// jitter is added to any delay that the API requests.
 ///
-/// The extra delay spreads out the retries of agents that start together. The value comes from
-/// 20,000 simulated starts of 200 agents against an API that allows 20 calls per second. At 6 s,
-/// 1.7 % of the agents needed a fifth call. At 7 s, 0.3 % did, and at 8 s none. The remaining 2 s
-/// are a margin for slow machines.
+/// Jitter spreads out the retries of agents that start together. We simulated 20,000 starts of 200
+/// agents against an API that allows 20 calls per second. With 6 s of jitter, 1.7 % of the agents
+/// needed a fifth call. With 7 s, 0.3 % did, and with 8 s none. We add 2 s as a margin for slow
+/// machines.
 const JITTER_INITIAL: Duration = Duration::from_secs(10);
 
 /// One attempt may take a third of the lookup's timeout. If a request hangs, there is still time to
@@ -76,7 +77,7 @@ impl TransientFailure {
         if self.error.kind() != Kind::Throttled {
             return least;
         }
-        // Limit the jitter to half of the remaining time, to leave time for the requests.
+        // Spend at most half of the remaining time on jitter, so that the retry has time to run.
         let room = left.saturating_sub(least) / 2;
         let spread = doubled(JITTER_INITIAL, attempt).min(room);
         least.saturating_add(spread.mul_f64(chance))

@@ -168,7 +168,8 @@ impl<'r> Call<'r> {
         self.accept(reply)
     }
 
-    /// Checks a response of [`Call::exchange`], and returns it if it is successful.
+    /// Checks a response from [`Call::exchange`] for API errors. Returns the response if there are
+    /// none.
     ///
     /// # Errors
     /// An error of the kind that the [`super::Judge`] recognises.
@@ -201,8 +202,9 @@ impl<'r> Call<'r> {
         Box::pin(attempt::with_retries(&again)).await
     }
 
-    /// Decides whether to sign a rejected request again. If the local clock differs from the
-    /// response's `Date` header by more than [`SKEW_MAX`], returns the server's time to sign with.
+    /// Checks whether clock skew may have made the API reject a signed request. If the local clock
+    /// is more than [`SKEW_MAX`] away from the response's `Date` header, returns the server's time.
+    /// The caller then signs again with that time.
     fn corrected_time(&self, reply: &Reply) -> Option<SystemTime> {
         self.rest.signer.as_ref()?;
         let theirs = httpdate::parse_http_date(reply.header("date")?).ok()?;

@@ -249,9 +249,9 @@ impl<'a> Rest<'a> {
         self.lookup.error(kind, operation)
     }
 
-    /// Returns a "permission denied" error for an API that lists no machines even without a filter.
-    /// Some APIs report no error for a missing permission, and just omit the machines that the
-    /// token may not read.
+    /// Builds the "permission denied" error to report when an unfiltered list of machines is empty.
+    /// Some APIs do not report a missing permission. They just omit the machines that the token may
+    /// not read.
     pub(crate) fn no_visible_machines(&self, operation: &'static str, hint: &str) -> ResolveError {
         let error = self.error(Kind::Denied, operation);
         error

@@ -62,7 +62,8 @@ impl<'r> Pages<'r> {
     }
 }
 
-/// Returns the entries of a page, and its link to the next one.
+/// A function that splits one page of an API response into its entries and the link to the next
+/// page.
 type Split<P, T> = fn(P) -> (Vec<T>, Option<String>);
 
 impl Call<'_> {

@@ -102,9 +102,11 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Returns the zones to search: from the query, else from this machine's region, else from
-/// `SCW_DEFAULT_REGION`, else go-discover's default. If the region may have zones that this crate
-/// does not know, marks the result in `seen` as incomplete.
+/// Returns the zones to search. If the `provider=...` string selects none, falls back to this
+/// machine's region, then to `SCW_DEFAULT_REGION`, then to go-discover's default.
+///
+/// The zones of each region are hard-coded. If that list may be missing a zone, marks the result in
+/// `seen` as incomplete.
 async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveError> {
     let lookup = rest.lookup();
     let configured = keys::zones(
@@ -127,8 +129,8 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
             let own: reply::InstanceMetadata = metadata.json("conf?format=json").await?;
             let region = reply::region_of(&own.zone);
             let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
-            // Check whether this machine's zone is missing from the known zones. A legacy name such
-            // as `par1` names both the zone and the region, and does not count as missing.
+            // This machine may be in a zone that our built-in list lacks. A legacy name such as
+            // `par1` is not a new zone. It is recognised by being equal to its region's name.
             let is_new_zone = own.zone != region && !zones.contains(&own.zone);
             if is_new_zone || !keys::is_known(&region) {
                 gap(&region);
@@ -179,7 +181,7 @@ async fn private(rest: &Rest<'_>, region: &str) -> Result<Vec<reply::Ip>, Resolv
     all(rest, ADDRESSES, call, |page: reply::Ips| page.ips).await
 }
 
-/// All pages of a list. A page that is not full is the last one.
+/// Fetches every page of a list. Stops at the first page that is not full.
 async fn all<P: serde::de::DeserializeOwned, T>(
     rest: &Rest<'_>,
     operation: &'static str,

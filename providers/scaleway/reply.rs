@@ -21,7 +21,8 @@ pub(super) struct Server {
     state: String,
     zone: Option<String>,
     tags: Option<Vec<String>>,
-    /// The address in the old private network; `None` for instances with routed addresses.
+    /// The address in Scaleway's legacy private network. `None` if the instance uses routed IPs
+    /// instead.
     private_ip: Option<IpAddr>,
     public_ips: Option<Vec<PublicIp>>,
     private_nics: Option<Vec<Nic>>,
@@ -69,8 +70,8 @@ pub(super) fn region_of(zone: &str) -> String {
 }
 
 impl Server {
-    /// The region in which to ask the IPAM (IP address management) API for this server's private
-    /// addresses; `None` if the server is in no private network.
+    /// Returns this server's region, which is needed to fetch its private addresses from Scaleway's
+    /// IP address management API. Returns `None` if the server is not in a private network.
     pub(super) fn region(&self) -> Option<String> {
         let nics = self.private_nics.as_ref()?;
         let zone = self.zone.as_deref().filter(|_zone| !nics.is_empty())?;

@@ -192,8 +192,8 @@ async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
     })
 }
 
-/// Parses an SRV target. Targets are fully qualified, so a trailing dot is added to bypass the
-/// search list. An IP address is accepted too, although the RFC forbids it.
+/// Parses the target host of an SRV record. Targets are fully qualified, so this appends a dot to
+/// skip the DNS search domains. Also accepts an IP address, although RFC 2782 forbids that.
 fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
     match place::parse(host) {
         Ok((Host::Ip(ip), None)) => Ok(Host::Ip(ip)),

@@ -12,11 +12,12 @@ use crate::Kind;
 pub(crate) enum Hostile {
     /// No response.
     Hang,
-    /// A body that never ends and arrives slowly.
+    /// Starts to send a body, but never finishes it.
     Endless,
-    /// A `content-length` beyond the limit.
+    /// Sends a `content-length` that exceeds the client's size limit.
     Announced,
-    /// A body beyond the limit, in chunks without `content-length`.
+    /// Sends a body that exceeds the client's size limit. The body is chunked, so no
+    /// `content-length` reveals its size in advance.
     Oversize,
     /// The connection is closed before the response.
     Reset,
@@ -28,7 +29,7 @@ pub(crate) enum Hostile {
     Empty,
     /// Status 200 and a login page in HTML.
     LoginPage,
-    /// Status 200 and the JSON of another API.
+    /// Responds with status 200 and valid JSON that has the wrong structure.
     OtherShape,
     /// A redirect to another host.
     Elsewhere,
@@ -36,7 +37,7 @@ pub(crate) enum Hostile {
     Circle,
     /// Status 500.
     Broken,
-    /// Status 503 that asks for a delay of an hour.
+    /// Responds with status 503, and asks the client to retry in an hour.
     Busy,
     /// Status 401.
     Unknown,
@@ -82,7 +83,7 @@ impl Hostile {
     ];
 }
 
-/// Plays a bad response. Returns whether the connection stays open.
+/// Sends the faulty response that `hostile` describes. Returns `true` if the connection stays open.
 pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked: &Asked) -> bool {
     let json = "content-type: application/json\r\n";
     let whole = |status: u16, headers: &str, body: &str| {

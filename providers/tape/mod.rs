@@ -173,7 +173,7 @@ impl Tape {
         resolve_within(&query, &io, &self.limits).await
     }
 
-    /// The time that lookups spent in delays between attempts.
+    /// Returns the total time that lookups have waited between retries, measured on the fake clock.
     pub(crate) fn waited(&self) -> Duration {
         self.clock.elapsed()
     }

@@ -1,4 +1,5 @@
-//! Reads requests, compares them with the recorded ones, and replies.
+//! The mock HTTP server's request handling. Checks each request against what the test expects, and
+//! sends the prepared response.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

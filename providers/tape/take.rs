@@ -49,7 +49,7 @@ impl Take {
         }
     }
 
-    /// The request must have this header; the name in lower case.
+    /// Expects the request to have this header. `name` must be lowercase.
     pub(crate) fn header(mut self, name: &str, value: &str) -> Self {
         self.headers.push((name.to_owned(), value.to_owned()));
         self

@@ -115,7 +115,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     list(&machines, ("Filters", filters), seen).await
 }
 
-/// Adds the instances that match a request parameter, either `InstanceIds` or `Filters`.
+/// Fetches all matching instances and adds them to `seen`. `field` is the request parameter to
+/// select by, either `InstanceIds` or `Filters`, and `wanted` is its value.
 async fn list(
     rest: &Rest<'_>,
     (field, wanted): (&str, Value),
@@ -128,8 +129,8 @@ async fn list(
         let call = rest.post(OPERATION, "").body(&body)?;
         let page = call.json::<reply::Envelope<reply::Page>>().await?.response;
         offset += page.instance_set.len();
-        // Detect a repeated page by its last instance id. The offset cannot reveal one, because it
-        // is computed locally.
+        // Identify each page by its last instance id, to detect an API that keeps returning the
+        // same page. The offset would not work for this, because we advance it ourselves.
         let last = page.instance_set.last();
         let last = last.map_or_else(String::new, |one| one.instance_id.clone());
         let found = page.instance_set.into_iter();

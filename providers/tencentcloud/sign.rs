@@ -46,7 +46,8 @@ impl Signer for Tc3 {
     }
 }
 
-/// The header `authorization` for a request to the path `/` without a query string.
+/// Signs a request, and returns the value of its `authorization` header. Assumes a POST to `/` with
+/// no query string.
 fn authorization(
     pair: &KeyPair,
     [service, kind, host]: [&str; 3],

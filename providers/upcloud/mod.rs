@@ -1,8 +1,9 @@
 //! `UpCloud` servers with a label, or in a server group.
 //!
-//! API 1.3, as in the vendor's client upcloud-go-api, read 2026. Authentication: a token. One list
-//! has all servers that the account may see, and the addresses of each take another call.
-//! Addresses: in private networks, in the utility network that spans all zones, and public ones.
+//! Uses API 1.3, as in the vendor's client upcloud-go-api, read 2026. Requests are authenticated
+//! with a token. One call lists all servers that the account may see. Fetching the addresses takes
+//! one more call per server. An address is public, in a private network, or in the "utility"
+//! network that spans all zones.
 
 mod reply;
 #[cfg(test)]
@@ -39,7 +40,8 @@ const ENDPOINT: &str = "https://api.upcloud.com";
 
 const OPERATION: &str = "list servers";
 
-/// Maximum number of concurrent requests, enough to query a cluster's servers in one round trip.
+/// Maximum number of concurrent API requests. Each server takes one request, so this is enough to
+/// fetch all servers of a typical cluster at once.
 const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]
@@ -103,7 +105,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Fetches a server's addresses, unless the server is excluded. Returns its id with the result.
+/// Fetches a server's addresses, unless the server was filtered out. Also returns the server's id,
+/// even on failure.
 async fn with_addresses(
     rest: &Rest<'_>,
     mut instance: Instance,

@@ -107,8 +107,9 @@ impl Server {
 }
 
 impl Details {
-    /// The server's addresses, except floating ones. The utility network is used only if `network=`
-    /// selects it or the server has no private network.
+    /// Returns the server's addresses, except floating IPs. An address in `UpCloud`'s built-in
+    /// "utility" network is a fallback. It is used only if the server has no private network or
+    /// `network=` selects it.
     pub(super) fn addresses(self) -> Vec<Address> {
         let interfaces = self.server.networking.interfaces.interface;
         let has_private = interfaces.iter().any(|one| one.kind == "private");

@@ -1,10 +1,10 @@
 //! vSphere virtual machines with a tag.
 //!
-//! vSphere Automation API of vCenter 7.0 Update 2 and later,
-//! <https://developer.broadcom.com/xapis/vsphere-automation-api/latest/>, read 2026. User and
-//! password open a session, which is closed at the end. The API identifies categories and tags by
-//! id, so each candidate is fetched to compare its name. `VMware` Tools in the guest report its
-//! addresses, with one call for each machine.
+//! Uses the vSphere Automation API of vCenter 7.0 Update 2 and later,
+//! <https://developer.broadcom.com/xapis/vsphere-automation-api/latest/>, read 2026. Each lookup
+//! logs in with a user name and password, and logs out at the end. The API lists only the ids of
+//! categories and tags, so finding one by name means fetching each candidate. A machine's addresses
+//! come from `VMware` Tools and take one more call.
 
 mod keys;
 mod reply;
@@ -37,7 +37,8 @@ const MACHINES: &str = "list virtual machines";
 
 const GUEST: &str = "list addresses of a guest";
 
-/// Maximum number of concurrent requests, well below the few hundred sessions that vCenter handles.
+/// Maximum number of concurrent API requests. vCenter can handle a few hundred sessions, so this
+/// stays well within its capacity.
 const CONCURRENCY: usize = 8;
 
 /// Maximum number of machines per list request. Each id adds about ten characters to the URL.
@@ -123,7 +124,8 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Fetches a machine's addresses if it is running. Returns its id with the result.
+/// Fetches the addresses of a virtual machine that is running. Also returns the machine's id, even
+/// on failure.
 async fn with_addresses(
     rest: &Rest<'_>,
     machine: reply::Machine,

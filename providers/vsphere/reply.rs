@@ -30,7 +30,8 @@ pub(super) struct Machine {
 /// A network interface of a guest.
 #[derive(Debug, Deserialize)]
 pub(super) struct Interface {
-    /// The virtual network interface; `None` for bridges of containers and similar interfaces.
+    /// Identifies the virtual machine's network adapter. `None` if the interface exists only inside
+    /// the guest, like a container bridge.
     nic: Option<String>,
     ip: Option<Configured>,
 }
@@ -50,8 +51,8 @@ struct Failure {
     error_type: String,
 }
 
-/// The ids of the machines among the tagged objects. Hosts, folders and other objects may have tags
-/// too.
+/// Returns the ids of the virtual machines in `tagged`. Skips other tagged objects, such as hosts
+/// and folders.
 pub(super) fn machines(tagged: Vec<Tagged>) -> Vec<String> {
     let objects = tagged.into_iter().flat_map(|tagged| tagged.object_ids);
     let machines = objects.filter(|object| object.kind == "VirtualMachine");
@@ -86,7 +87,7 @@ impl Machine {
 }
 
 impl Interface {
-    /// The interface's addresses that can be reached from outside.
+    /// Returns this interface's addresses, except those that other machines cannot reach.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let configured = self.ip.filter(|_ip| self.nic.is_some());
         let all = configured.into_iter().flat_map(|ip| ip.ip_addresses);

@@ -48,7 +48,7 @@ pub(super) async fn close(rest: &Rest<'_>) {
     drop(call.exchange().await);
 }
 
-/// The id of the tag in the query.
+/// Looks up the vCenter id of the tag named by the option `tag_name=`.
 pub(super) async fn tag(rest: &Rest<'_>) -> Result<String, ResolveError> {
     let path = "api/cis/tagging/category";
     let ids: Vec<String> = rest.get(CATEGORY, path).json().await?;
@@ -60,7 +60,8 @@ pub(super) async fn tag(rest: &Rest<'_>) -> Result<String, ResolveError> {
     named(rest, TAG, path, ids, "tag_name").await
 }
 
-/// Returns the id, among `ids`, of the object whose name equals the query's value for `key`.
+/// Finds a vCenter tag or category by name, and returns its id. `ids` are the candidates. `key` is
+/// the option that holds the wanted name, such as `tag_name`.
 async fn named(
     rest: &Rest<'_>,
     operation: &'static str,
@@ -82,8 +83,8 @@ async fn named(
             return Ok(id);
         }
     }
-    // Return a retryable error, because the object may be created later. An empty result would hide
-    // a misspelt name.
+    // No tag or category has this name. Return an error, because an empty result would hide a typo.
+    // The error is retryable, because the name may be created later.
     let error = rest.error(Kind::Answer, operation).with("name", wanted);
     Err(error.with(
         "reply",

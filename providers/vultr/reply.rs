@@ -36,8 +36,9 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Converts to an [`Instance`], marked as excluded if it is not running or does not match. The
-    /// API's filters are checked again here, because the API ignores filters that it does not know.
+    /// Converts this machine to an [`Instance`]. Marks it as excluded if it is not running or does
+    /// not match `tag` and `region`. The request already had these filters, but the API silently
+    /// ignores filters that it does not know.
     pub(super) fn instance(self, [tag, region]: [Option<&str>; 2]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));

@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Contact, Query, place};
 
-/// Maximum file size: 10,000 contacts take about 2 MiB.
+/// Maximum size of a cache file. A full cache holds 10,000 hosts and takes about 2 MiB.
 const BYTES_MAX: u64 = 4 << 20;
 
-/// Maximum number of contacts that are stored, far more than any cluster has servers.
+/// Maximum number of hosts in a cache file. Real clusters have far fewer servers.
 const CONTACTS_MAX: usize = 10_000;
 
 /// The version of the file format.

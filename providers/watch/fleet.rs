@@ -77,7 +77,8 @@ impl Provider for Fleet {
 /// The state of the simulated API.
 #[derive(Debug)]
 struct Api {
-    /// The calls left in the rate limiter's token bucket, as of the time `counted`.
+    /// The number of tokens in the rate limiter's bucket at the instant `counted`. Each API call
+    /// takes one token.
     tokens: f64,
     counted: Instant,
     /// Calls that were answered.

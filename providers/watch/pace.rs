@@ -11,15 +11,17 @@ use crate::{Answer, ResolveError, Retry};
 /// smaller TTL.
 pub(super) const REFRESH_MIN: Duration = Duration::from_secs(1);
 
-/// Backoff after the first error; jitter takes off up to half. It doubles with each error.
+/// The backoff after the first failed lookup. It doubles with each further failure. Jitter shortens
+/// each delay by up to half.
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 
-/// The initial backoff after a lookup that failed only in part. It is longer than after a total
-/// failure: the addresses found are enough to join the cluster, and the API is probably overloaded.
+/// The initial backoff after a lookup that returned only some of its results. A retry is less
+/// urgent than after a total failure, because some addresses are enough to join the cluster. The
+/// API is also likely to be overloaded.
 const BACKOFF_PARTIAL: Duration = Duration::from_secs(10);
 
-/// A random delay is added to `Retry-After`, so that clients do not all retry at once. Its upper
-/// bound is at least this long, and grows with repeated failures.
+/// The minimum width of the jitter range for an API's `Retry-After` delay. Jitter keeps clients
+/// from all retrying at once. The range widens with repeated failures.
 const JITTER_MIN: Duration = Duration::from_secs(10);
 
 /// Limits for the interval of a query.

@@ -71,7 +71,8 @@ async fn apply(state: &mut Update, answer: Answer, shared: &Shared) {
     }
 }
 
-/// The fields of `state` that are compared between lookups. An update is sent if they differ.
+/// Returns the parts of `state` that matter for change detection. The watch sends an update when a
+/// lookup changes any of them.
 fn compared(state: &Update) -> impl PartialEq {
     let part = |gap: &Gap| (gap.part.clone(), gap.error.kind());
     let gaps: Vec<_> = state.gaps.iter().map(part).collect();

@@ -1,4 +1,4 @@
-//! An update of a watch.
+//! Defines the update that is sent when the result of a watched query changes.
 //!
 //! This module does no I/O.
 
@@ -8,8 +8,8 @@ use std::time::SystemTime;
 use super::CacheError;
 use crate::{Contact, Gap, Host, Query, ResolveError};
 
-/// The current result of one watched query, and what has changed. An update is sent when there is a
-/// change in the contacts (the hosts found), the failed parts of the lookup, or the error.
+/// Reports the current result of a watched query, and what has changed. An update is sent whenever
+/// a lookup's hosts or errors change. This includes errors in just one part of the lookup.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Update {
@@ -65,20 +65,20 @@ impl Update {
     }
 }
 
-/// Host and port, by which contacts are compared.
+/// Returns the key that identifies a contact across lookups: its host and port.
 fn place(contact: &Contact) -> (Host, Option<u16>) {
     (contact.host.clone(), contact.port)
 }
 
-/// The contacts of the first list whose host and port are not in the second.
+/// Returns the contacts in `list` that are missing from `other`, comparing only host and port.
 pub(super) fn missing_in(list: &[Contact], other: &[Contact]) -> Vec<Contact> {
     let known: BTreeSet<_> = other.iter().map(place).collect();
     let is_new = |contact: &&Contact| !known.contains(&place(contact));
     list.iter().filter(is_new).cloned().collect()
 }
 
-/// Merges a partial answer with the contacts that were known before, sorted. For contacts in both,
-/// the new details are used.
+/// Returns the sorted union of a partial lookup result (`now`) and the previously known hosts
+/// (`before`). If a host is in both, the entry from `now` wins.
 pub(super) fn merged(now: Vec<Contact>, before: &[Contact]) -> Vec<Contact> {
     let mut all = missing_in(before, &now);
     all.extend(now);

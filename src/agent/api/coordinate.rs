@@ -21,27 +21,27 @@ use crate::types::Coordinate;
 /// needs about ten gossip probes to become usable.
 const FIRST_AFTER: Duration = Duration::from_secs(10);
 
-/// Minimum interval between checks of whether the network coordinate must be published again
-/// (Consul's `sync_coordinate_interval_min`).
+/// The agent periodically checks whether to republish its network coordinate. This is the minimum
+/// interval between checks (Consul's `sync_coordinate_interval_min`).
 const INTERVAL: Duration = Duration::from_secs(15);
 
-/// Upper limit for the growing interval between checks of the network coordinate. It ensures that a
-/// real change is still published within minutes.
+/// Maximum interval between checks of whether to republish the network coordinate. The agent backs
+/// off while the coordinate keeps moving. This cap ensures that changes are still published within
+/// minutes.
 const INTERVAL_MAX: Duration = Duration::from_mins(4);
 
-/// Spreads out the coordinate checks in a large cluster. Before each check, an agent waits a random
-/// extra time of up to this value times the number of members. The whole cluster thus averages at
+/// Scales the jitter before an agent checks whether to republish its network coordinate. The
+/// maximum jitter is this value times the number of members. A cluster of any size thus averages at
 /// most eight checks per second.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
-/// Minimum distance that the coordinate must move to be published again, in seconds of round-trip
-/// time. This is above the jitter of a local network, and below the round trip between two
-/// availability zones.
+/// The agent republishes its network coordinate only after the coordinate has moved this far, in
+/// seconds of round-trip time. The value is above the jitter of a local network, and below the
+/// round trip between two availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 
-/// Minimum relative movement for the coordinate to be published again, as a fraction of its
-/// distance from the origin. This applies in addition to `MOVE_MIN`, because slow links have more
-/// jitter.
+/// To be republished, the network coordinate must move by this fraction of its distance from the
+/// origin. The fixed threshold `MOVE_MIN` alone is not enough, because slow links have more jitter.
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
@@ -71,7 +71,8 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
 /// Writes this agent's network coordinate to the catalogue if the coordinate has moved. Returns
 /// `true` if it was written.
 ///
-/// The stored coordinate is read each time, because a deregistration or a restore may remove it.
+/// Compares against a fresh read of the catalogue, because deregistering the node or restoring a
+/// snapshot may have removed the stored coordinate.
 async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<bool, NodeError> {
     let read = Read {
         query: Query::Coordinates {

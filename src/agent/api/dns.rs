@@ -55,8 +55,8 @@ struct AgentCatalog {
 
 impl Catalog for AgentCatalog {
     fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>> {
-        // A server handles a stale read directly from its local state, because going through the
-        // router would cost more than the lookup itself.
+        // Fast path: if stale data is acceptable, a server reads its own state directly. The usual
+        // request routing would cost more than the read itself.
         let local = self.parts.router.local().filter(|_| is_stale);
         if let Some((state, age)) = local.and_then(Local::state) {
             let answer = self.cache.answer(&state, &query);
@@ -114,7 +114,8 @@ impl ServiceCache {
             return Arc::clone(answer);
         }
         let answer = Arc::new(state.query(query).1);
-        // Do not cache unknown service names: clients can query an unlimited number of them.
+        // Cache only services that exist. Otherwise, queries for made-up names would flood the
+        // cache.
         let is_known = matches!(&*answer, Answer::Instances(found) if !found.is_empty());
         if services.len() >= SERVICES_MAX {
             services.clear();

@@ -107,7 +107,8 @@ async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener>
     }
     let listener = UnixListener::bind(path)?;
     let given = set_owner_and_mode(path, owner);
-    // Remove the socket file on failure: the agent will not start, so nothing else would.
+    // On failure, remove the socket file here. Startup is aborted, so the usual cleanup will not
+    // run.
     given.inspect_err(|_error| drop(fs::remove_file(path)))?;
     Ok(listener)
 }

@@ -126,8 +126,8 @@ fn gossip(counters: &Counters) -> Group {
         ("refused_duplicate", counters.turned_duplicate.to_string()),
         ("refused_key", counters.turned_key.to_string()),
         ("refused_malformed", counters.turned_malformed.to_string()),
-        // Consul reports these keys for its gossip library, Serf. Quorate has no such clocks or
-        // queues, so it reports constants for scripts that expect the keys.
+        // In Consul, these keys describe internals of its gossip library, Serf. Quorate has no
+        // equivalents, but reports constants so that existing scripts still find the keys.
         ("coordinate_resets", "0".to_owned()),
         ("event_time", "1".to_owned()),
         ("intent_queue", "0".to_owned()),

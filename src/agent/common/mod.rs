@@ -46,7 +46,7 @@ pub(crate) fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     });
 }
 
-/// The configuration that these flags of `quorate agent` produce.
+/// Builds a test configuration from command-line flags of `quorate agent`.
 #[cfg(test)]
 pub(crate) fn test_config(flags: &[&str]) -> crate::config::Config {
     let matches = crate::config::command().try_get_matches_from([&["agent"], flags].concat());

@@ -18,7 +18,8 @@ use crate::why::Told;
 const LEADERLESS: Duration = Duration::from_secs(10);
 
 impl JoinDriver {
-    /// Removes the addresses of members that left, so that they are not joined again.
+    /// Filters the addresses saved by the previous run, so that the agent does not contact members
+    /// that have left. Any other kind of `entry` is returned unchanged.
     pub(super) fn without_left_members(&self, entry: Option<Entry>) -> Option<Entry> {
         let Some(Entry::Remembered(peers)) = entry else {
             return entry;
@@ -68,9 +69,8 @@ impl JoinDriver {
         self.check_leader();
     }
 
-    /// Returns how many other servers this agent expects to be alive. A server expects all other
-    /// voters, and a client expects one server. If the count falls below this number, the agent
-    /// starts joining again.
+    /// Returns how many other servers must be alive. If fewer are, the agent starts joining again.
+    /// A server needs all other voters, and a client needs one server.
     fn servers_min(&self) -> usize {
         match &self.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
@@ -78,8 +78,8 @@ impl JoinDriver {
         }
     }
 
-    /// Returns the deadline for finding a leader. After it, the agent searches for other agents
-    /// again. Returns `None` while a leader is known.
+    /// Returns when the agent will stop waiting for a leader and search for other agents again.
+    /// Returns `None` while a leader is known.
     pub(super) fn leader_due(&self) -> Option<Instant> {
         self.leaderless.map(|since| since + LEADERLESS)
     }
@@ -105,8 +105,8 @@ impl JoinDriver {
         }
     }
 
-    /// Returns whether the server that this client probed said that it has no leader. If so, the
-    /// client may find a working cluster at other addresses.
+    /// Returns `true` if this client asked a server for its status, and the server reported no
+    /// leader. The client may then find a working cluster at other addresses.
     fn server_reports_no_leader(&self) -> bool {
         let reported = self.server_status.borrow();
         let said = reported

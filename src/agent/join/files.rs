@@ -20,11 +20,11 @@ use crate::join::SourceId;
 /// takes effect quickly. Reading a typical file takes only about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Limits the cost of polling a large file: after each read, wait at least this many times as long
-/// as the read took.
+/// Slows down the polling of large address files. The delay before the next read is at least the
+/// last read's duration times this factor.
 const READ_TIME_FACTOR: u32 = 20;
 
-/// The result of polling one file-based join source, and how long the read took.
+/// The result of polling the address files of one `retry_join` entry, and how long the read took.
 struct PollResult {
     source: SourceId,
     query: Query,
@@ -35,8 +35,8 @@ struct PollResult {
 /// The join sources that are files.
 pub(super) struct Files {
     lookup: Lookup,
-    /// The hosts that each file listed when the agent last tried to join them. The value is `None`
-    /// until a lookup of that file has succeeded.
+    /// The hosts in each address file as of the last join attempt. A value is `None` until that
+    /// file has been read successfully.
     contents: BTreeMap<SourceId, Option<HostList>>,
     polls: FuturesUnordered<BoxFuture<'static, PollResult>>,
 }
@@ -55,8 +55,8 @@ impl Files {
         files
     }
 
-    /// Remembers the hosts that a join source listed at its latest attempt, to detect later
-    /// changes.
+    /// Records the hosts that were read from `source` for a join attempt. Later polls compare
+    /// against them to detect an edited file.
     pub(super) fn note(&mut self, source: SourceId, hosts: HostList) {
         if let Some(contents) = self.contents.get_mut(&source) {
             *contents = Some(hosts);

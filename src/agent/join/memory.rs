@@ -17,8 +17,8 @@ use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
 use crate::types::{Member, NodeId};
 
-/// Minimum interval between writes of the member addresses to disk, unless a server has changed. A
-/// large group of agents finishes starting within this time.
+/// Minimum interval between writes of the member addresses to disk. It batches the changes caused
+/// by many agents starting together. A change to a server is written at once.
 const WRITE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tracks which member addresses are on disk and when the next write is due.
@@ -41,7 +41,7 @@ struct Addresses {
 }
 
 impl StoredAddresses {
-    /// The addresses to write, if a write is due now.
+    /// Returns the member addresses to save to disk, or `None` if no write is due now.
     pub(super) fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<Home>> {
         let now = addresses_of(members, own);
         self.is_stale = !now.all.is_empty() && now.all != self.stored.all;

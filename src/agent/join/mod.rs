@@ -108,7 +108,8 @@ pub(crate) struct JoinDriver {
     raft_view: watch::Receiver<RaftView>,
     tracker: StatusTracker,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
-    /// The join sources that have succeeded at least once. Only the first success is logged.
+    /// The address sources, such as `retry_join` entries, that have led to a successful join. Only
+    /// each source's first success is logged.
     joined: BTreeSet<SourceId>,
     /// When the current period without a known leader began.
     leaderless: Option<Instant>,

@@ -16,16 +16,16 @@ use super::work::random_delay;
 use crate::host::Host;
 use crate::join::{Event, Token, Window};
 
-/// Interval at which unreachable addresses are probed during a join backoff. It is short because an
-/// agent should be ready within 2 s after an outage ends. It is random so that waiting agents do
-/// not all connect at once.
+/// While the agent waits to retry a join, it probes unreachable addresses at this interval. The
+/// interval is short, because the goal is to be ready within 2 s after an outage ends. It is random
+/// so that agents do not all connect at once.
 const PROBE_INTERVAL: Window = Window {
     from: Duration::from_millis(500),
     to: Duration::from_millis(1_500),
 };
 /// Timeout for one connection attempt, far longer than a round trip.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many addresses are tried in one round; the others follow in the next.
+/// Maximum number of unreachable addresses to probe at once. The rest wait for a later round.
 const AT_ONCE: usize = 16;
 
 /// Sleeps for `pause`, or until one of the unreachable addresses in `silent` accepts a connection.

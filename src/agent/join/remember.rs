@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use crate::datadir::Home;
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// Maximum number of member addresses stored on disk. This leaves room for all servers of a
-/// cluster.
+/// Maximum number of member addresses to save for rejoining after a restart. It is high enough to
+/// include every server of a cluster.
 const KEPT_MAX: usize = 64;
 
 /// Returns the member addresses to store on disk. Live servers come first, then failed servers,

@@ -53,9 +53,8 @@ impl Sources {
         self
     }
 
-    /// Returns what is known about potential servers before any lookup has run. Every `retry_join`
-    /// entry is marked as unresolved. This tells the bootstrap protocol that more servers may still
-    /// turn up.
+    /// Returns the discovery state to report before any lookup has run. Every `retry_join` entry is
+    /// marked as unresolved, so the bootstrap protocol knows that more servers may still turn up.
     pub(crate) fn initial_evidence(&self) -> Evidence {
         let configured = self
             .entries
@@ -107,12 +106,12 @@ impl Sources {
         self.entry(id).map(ToString::to_string).unwrap_or_default()
     }
 
-    /// Collects the addresses that the configured join sources have listed. The bootstrap protocol
-    /// treats each of them as a potential server.
+    /// Collects the addresses found through `retry_join` and `start_join`. The bootstrap protocol
+    /// treats each address as a potential server.
     ///
-    /// Addresses saved by the agent's previous run are left out. They are irrelevant if this server
-    /// already has a cluster, because it will not bootstrap again. Otherwise, they could make this
-    /// server wait for peers that no longer exist.
+    /// Addresses saved by the agent's previous run are left out, because they could make the
+    /// bootstrap wait for peers that no longer exist. A server that already has a cluster loses
+    /// nothing, because it will not bootstrap again.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
         let mut evidence = Evidence {
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
@@ -152,8 +151,9 @@ impl std::fmt::Display for Entry {
     }
 }
 
-/// Parses one `retry_join` or `start_join` entry. This can fail despite the validation at load
-/// time, because a program that embeds the agent can modify the `Config` afterwards.
+/// Parses one `retry_join` or `start_join` entry. Entries are validated when the configuration is
+/// loaded. Parsing can still fail, because a program that embeds the agent can modify the `Config`
+/// later.
 fn parse(setting: &'static str, entry: &str) -> Result<Source, AgentError> {
     let fail = |reason: String| AgentError::Source {
         setting,

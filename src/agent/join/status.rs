@@ -1,7 +1,9 @@
-//! The state of each join source, as `/v1/agent/why` shows it: last error, refusals, next attempt.
+//! Tracks the join status of each address source, such as a `retry_join` entry, for
+//! `/v1/agent/why`. The status includes the last error, which peers refused the join, and when the
+//! next attempt is due.
 //!
-//! The join engine tracks what each source is doing. This module adds error messages and
-//! timestamps.
+//! The state machine `join::Engine` knows what each source is doing. This module adds error
+//! messages and timestamps.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -67,7 +69,7 @@ impl SourceStatus {
     }
 }
 
-/// The results and timestamps of one join source's latest attempts.
+/// Records the latest attempts to join through one address source, such as a `retry_join` entry.
 #[derive(Debug, Default)]
 struct History {
     /// The last error in full.

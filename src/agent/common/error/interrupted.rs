@@ -21,16 +21,17 @@ pub struct BrokenOff {
 pub enum Left {
     /// The old cluster, unchanged.
     Nothing,
-    /// This run changed nothing, but an earlier interrupted recovery is still unfinished.
+    /// This recovery attempt changed nothing on disk. An earlier attempt was interrupted and is
+    /// still unfinished.
     Earlier,
-    /// The old cluster's data is unchanged, but the file `recovery.record` was written, so the next
-    /// start runs the recovery.
+    /// The recovery stopped before it changed the cluster's data. It had already written the file
+    /// `recovery.record`, so the agent runs the recovery at its next start.
     Begun {
         /// The files that trigger the recovery: `recovery.record`, and `peers.json` if it was used.
         asking: Vec<PathBuf>,
     },
-    /// The data is partly the old cluster's and partly the new one's. `recovery.record` still
-    /// exists.
+    /// The recovery stopped halfway, leaving a mix of old and new cluster data. The file
+    /// `recovery.record` still exists.
     Half {
         /// The directory with the backup of the old cluster.
         backup: PathBuf,
@@ -40,8 +41,8 @@ pub enum Left {
         /// The path of `recovery.record`.
         record: PathBuf,
     },
-    /// The new cluster's data is complete and `recovery.record` is removed. The file could still
-    /// reappear if the power fails right now.
+    /// The recovery finished and deleted its marker file, `recovery.record`. The deletion may not
+    /// be durable yet, so a power failure could bring the file back.
     Done,
 }
 

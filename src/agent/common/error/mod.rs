@@ -19,14 +19,15 @@ use crate::tls::TlsError;
 pub enum End {
     /// The agent left the cluster, as an operator asked.
     Left,
-    /// This server took part in a failed attempt to bootstrap a cluster. Start the agent again with
-    /// the same configuration: it then deletes that attempt's raft state and belongs to no cluster.
+    /// The agent must be restarted, because this server took part in a failed cluster bootstrap.
+    /// Use the same configuration. On restart, the agent deletes the leftover raft state and
+    /// belongs to no cluster.
     Restart,
     /// A part of the agent failed; the text says which part and why.
     Failed(String),
 }
 
-/// Why an agent does not start. Nothing is left running.
+/// The error returned when an agent fails to start. No part of the agent is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AgentError {
@@ -84,7 +85,8 @@ pub enum AgentError {
     /// Raft cannot start.
     #[error(transparent)]
     Raft(#[from] RaftError),
-    /// A recovery failed: either an interrupted recovery, or one that `peers.json` requested.
+    /// Recovering the cluster at startup failed. The agent was either resuming an interrupted
+    /// recovery or applying `peers.json`.
     #[error(transparent)]
     Recover(#[from] recover::RecoverError),
     /// The HTTP port cannot be opened.

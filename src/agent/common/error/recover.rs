@@ -1,4 +1,4 @@
-//! Why a recovery failed or was refused, and what to do.
+//! Errors from recovering a cluster, with advice for the operator.
 
 use std::io;
 use std::path::PathBuf;

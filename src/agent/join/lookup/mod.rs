@@ -25,12 +25,12 @@ use crate::host::lock;
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
-/// Timeout for resolving one DNS name. It keeps a slow name from using up the time needed to join
-/// the other addresses. The value allows two attempts at an unresponsive name server, plus a
-/// margin.
+/// Timeout for resolving one DNS name, so that a slow name leaves time to join the other addresses.
+/// It is slightly longer than two queries to an unresponsive name server take.
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
-/// The hosts and ports that a join source lists, before DNS resolution.
+/// The hosts and ports found through one source, such as a `retry_join` entry, before DNS
+/// resolution.
 pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 
 /// Resolves join sources to addresses. Clones share their state.
@@ -38,10 +38,10 @@ pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 pub(crate) struct Lookup {
     io: Arc<Io>,
     rate_limiter: RateLimiter,
-    /// Prevents duplicate log lines. Providers detect some settings automatically, such as the
-    /// region, and this set holds those that were already logged.
+    /// The auto-detected settings, such as a cloud region, that have already been logged. This
+    /// prevents every lookup from logging them again.
     logged: Arc<Mutex<BTreeSet<String>>>,
-    /// The port for addresses without one: this agent's own gossip port, as in Consul.
+    /// The port to use when an address has none. As in Consul, it is this agent's own gossip port.
     default_port: u16,
 }
 
@@ -54,7 +54,7 @@ pub(crate) enum Source {
     Query(Box<Query>),
 }
 
-/// The result of looking up a join source.
+/// The addresses found by resolving one source, such as a `retry_join` entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Listed {
     /// The addresses, sorted and deduplicated.

@@ -2,8 +2,9 @@
 //! result from a cache.
 //!
 //! Many events trigger a lookup: a backoff expires, the leader is lost, or an unreachable address
-//! comes back. Known addresses can be joined at any rate, but an API's quota is shared by all
-//! agents and by other programs. So each provider defines a minimum interval between requests.
+//! comes back. These lookups could exhaust the API's quota, which all agents share with other
+//! programs. So each provider defines a minimum interval between requests. Joining addresses that
+//! are already known is not limited.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,8 +35,8 @@ struct Cached {
 }
 
 impl RateLimiter {
-    /// Returns the cached result of `query`, or `None` if the query may be sent again. If the
-    /// result is an error, it says how long to wait before retrying.
+    /// Returns the previous result of `query` while the query is rate limited. Returns `None` once
+    /// a new request is allowed. A cached error includes the remaining time to wait.
     pub(crate) fn cached(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut cache = lock(&self.cache);
@@ -45,7 +46,8 @@ impl RateLimiter {
         Some(one.outcome.clone().map_err(|error| error.with_pause(left)))
     }
 
-    /// Caches a result and returns it. An error is annotated with the delay until the next attempt.
+    /// Caches a lookup's result until the rate limit allows another request, and returns the
+    /// result. If it is an error, attaches the time to wait.
     pub(crate) fn keep(&self, query: &Query, agents: usize, outcome: Outcome) -> Outcome {
         let pause = pause(query, agents, &outcome);
         if pause.is_zero() {
