@@ -6,7 +6,8 @@ use super::wire::Record;
 use super::{Key, Keys};
 use crate::types::{Announcement, NodeId, Role};
 
-/// The announcement of a client in `dc1` that has no cluster id. `number` is its node id and port.
+/// Builds a test announcement for a client agent in `dc1`, without a cluster id. `number` serves as
+/// both the node id and the port.
 pub(crate) fn says(name: &str, number: u16) -> Announcement {
     Announcement {
         node_id: NodeId::new(u128::from(number)),

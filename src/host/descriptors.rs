@@ -20,7 +20,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Raises the soft limit on open files to the hard limit, as Go's runtime does. If that fails, the
 /// limit is unchanged.
 ///
-/// Only programs that call `select` need the low default, which is usually 1,024.
+/// The soft limit usually defaults to 1,024. Only programs that call `select` need it to be that
+/// low.
 pub fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -54,9 +55,9 @@ impl Default for Refused {
 }
 
 impl Refused {
-    /// Records a failed `accept`. Returns `Some(n)` if the caller should log it, where `n` counts
-    /// the failures since the last log line. The first failure is logged, and after that at most
-    /// one every 10 s.
+    /// Records a failed `accept`, and decides whether to log it. If the caller should log, returns
+    /// the number of failures since the last log line. At most one failure is logged every 10 s,
+    /// starting with the first.
     pub fn tell(&mut self) -> Option<u64> {
         self.0.allow((), Instant::now())
     }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum number of distinct events, such as different refused peers, that are logged per
-/// interval. This is enough to name every server of a misconfigured cluster, but keeps a port scan
-/// from filling the log.
+/// Maximum number of distinct events to log per rate-limit interval. For example, each refused peer
+/// is a distinct event. The limit is high enough to name every server of a misconfigured cluster,
+/// and low enough that a port scan cannot fill the log.
 const KEYS_MAX: usize = 16;
 
 /// A rate limiter for log lines. Events with the same key `K` are logged at most once per interval.
@@ -38,8 +38,8 @@ impl<K: PartialEq> LogLimiter<K> {
         Self { interval, logged }
     }
 
-    /// Records an event. Returns `Some(n)` if the caller should log it, where `n` counts the events
-    /// with this `key` since the last log line.
+    /// Records an event, and decides whether to log it. If the caller should log, returns how many
+    /// events with this `key` have occurred since the last log line.
     pub(crate) fn allow(&mut self, key: K, now: Instant) -> Option<u64> {
         let is_recent = |at| now.saturating_duration_since(at) < self.interval;
         if let Some(logged) = self.logged.iter_mut().find(|logged| logged.key == key) {
@@ -77,7 +77,8 @@ pub(crate) struct Refusal<'a> {
 }
 
 impl Refusal<'_> {
-    /// Logs a warning, unless a refusal with the same key was logged recently.
+    /// Logs this event as a warning, unless `limiter` has recently allowed an event with the same
+    /// `key`.
     pub(crate) fn log<K: PartialEq>(self, limiter: &mut LogLimiter<K>, key: K, now: Instant) {
         let Self {
             what,

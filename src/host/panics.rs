@@ -1,4 +1,4 @@
-//! How a panic in one task affects the other tasks.
+//! Helpers for dealing with a panic in another task or thread.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

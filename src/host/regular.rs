@@ -1,4 +1,4 @@
-//! Safely opens a path that may turn out not to be a regular file.
+//! Opens files without the risk of blocking on a special file, such as a FIFO.
 
 use std::fs::File;
 use std::io;

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 /// A substitute for the data directory, such as a simulated disk. It holds small files that are
 /// replaced atomically, and one append-only journal.
 pub trait Store: fmt::Debug + Send + Sync + 'static {
-    /// A file's content; `None` if there is none.
+    /// Reads a whole file. Returns `None` if the file does not exist.
     ///
     /// # Errors
     /// A disk error.

@@ -102,7 +102,7 @@ impl AutopilotConfigJson {
     }
 }
 
-/// An error message about an unknown JSON key quotes at most this many characters of the key.
+/// Maximum number of characters of an unknown JSON key to quote in an error message.
 const KEY_SHOWN_MAX: usize = 40;
 
 impl AutopilotConfigJson {
@@ -164,7 +164,8 @@ pub(super) struct HealthJson {
     /// Whether all servers are healthy; `false` if no servers are listed.
     pub(super) healthy: bool,
     failure_tolerance: u64,
-    /// The health of each server; null until a newly elected leader has checked them.
+    /// The health of each server. After an election, this is null until the new leader has checked
+    /// the servers.
     servers: Option<Vec<ServerHealthJson>>,
 }
 
@@ -260,7 +261,7 @@ pub struct AutopilotServerJson {
     pub version: String,
     /// Time since the server last responded to the leader.
     pub last_contact: GoDuration,
-    /// The leader's term if the server has responded during that term; otherwise 0.
+    /// The current raft term, or 0 if the server has not responded to the leader in this term.
     pub last_term: u64,
     /// The last raft log index that the server is known to have.
     pub last_index: u64,

@@ -22,7 +22,7 @@ const ENTRIES_MAX: usize = 1_000;
 /// An entry that has not been requested for this long may be evicted.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// Timeout of the blocking query that refreshes an entry.
+/// Timeout of the blocking query that keeps a cache entry up to date.
 const WAIT: Duration = Duration::from_mins(1);
 
 /// Delay before retrying a failed refresh.
@@ -30,8 +30,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The result of a cache lookup.
 ///
-/// A background task refreshes each entry. `age` is zero while that works. Otherwise, `age` is how
-/// long the refreshes have been failing.
+/// A background task keeps each cache entry up to date, so `age` is normally zero. If the task's
+/// refreshes are failing, `age` is the time since they began to fail.
 #[derive(Debug, Clone)]
 pub(super) struct Cached {
     pub(super) found: Found,
@@ -46,7 +46,8 @@ pub(super) struct Cache {
     entries: Mutex<HashMap<String, Entry>>,
 }
 
-/// The latest result and, if refreshes are failing, the time of the first failure.
+/// A cache entry's latest query result. If refreshes are failing, the `Instant` is when they began
+/// to fail.
 type Latest = (Found, Option<Instant>);
 
 #[derive(Debug)]
@@ -117,8 +118,9 @@ fn read_request(query: &Query, min_index: Option<u64>) -> Read {
 
 async fn refresh(node: Arc<dyn Node>, query: Query, latest: watch::Sender<Latest>) {
     while !latest.is_closed() {
-        // After a failure, do not wait for the data to change. A plain read returns as soon as the
-        // servers are reachable again, and so marks the entry as fresh without delay.
+        // If the last refresh failed, use a non-blocking read. It returns as soon as the servers
+        // are reachable again. A blocking read would leave the cache entry marked as stale while it
+        // waited for a change.
         let index = match &*latest.borrow() {
             (found, None) => Some(found.index),
             _ => None,

@@ -1,4 +1,4 @@
-//! Parses nodes, services, checks and sessions in the body of requests.
+//! Parses the JSON request bodies that describe nodes, services, checks and sessions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,8 @@ const TTL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_hours
 /// locks for this long.
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 
-/// A numeric `LockDelay` below this threshold is read as seconds; otherwise as nanoseconds.
+/// A session's `LockDelay` may be a number without a unit. Numbers below this threshold mean
+/// seconds, and all others mean nanoseconds.
 const SECONDS_BELOW: u64 = 1_000;
 
 /// The body of `PUT /v1/catalog/register`.
@@ -298,7 +299,8 @@ fn weights(body: &mut Loose) -> Result<Weights, Refusal> {
         return Ok(Weights::default());
     };
     let (passing, warning) = (given.number("Passing")?, given.number("Warning")?);
-    // Clients that do not support weights send zeros, so a passing weight of 0 means unset.
+    // Treat a `Passing` weight of 0 as unset, because clients that do not support weights send
+    // zeros.
     Ok(match passing {
         None | Some(0) => Weights::default(),
         Some(passing) => Weights {

@@ -256,8 +256,8 @@ impl ServiceNodeJson {
 }
 
 impl CheckJson {
-    /// Converts to the form used in transaction results, where empty `ServiceTags` are null, not
-    /// `[]`.
+    /// Replaces an empty `ServiceTags` list with null, which is the format used in transaction
+    /// results.
     pub(super) fn in_txn(mut self) -> Self {
         self.service_tags = self.service_tags.filter(|tags| !tags.is_empty());
         self

@@ -1,6 +1,6 @@
-//! Computes a service's `ContentHash`, which clients pass as `?hash` to wait for the service to
-//! change. The algorithm is Consul's, so replacing a Consul agent with Quorate does not look like a
-//! change.
+//! Computes a service's `ContentHash`. Clients pass it as `?hash` to wait for the service to
+//! change. The algorithm matches Consul's, so the hash stays the same when Quorate replaces a
+//! Consul agent.
 //!
 //! Strings and numbers are hashed with FNV-1. A list combines the hashes of its items in order. A
 //! map or struct combines the hashes of its entries with XOR.

@@ -13,9 +13,8 @@ use super::reply::Refusal;
 /// loopback and HTTPS addresses. Web pages cannot forge it.
 const SITE: &str = "sec-fetch-site";
 
-/// A header that identifies requests from the built-in web UI. A page on another origin cannot send
-/// it: the browser would first ask for permission in a CORS preflight, and the agent does not grant
-/// it.
+/// The built-in web UI sends this header to identify its requests. A cross-origin page cannot send
+/// the header, because the browser would require a CORS preflight that the agent does not approve.
 const REQUESTED_WITH: &str = "x-requested-with";
 
 /// Rejects cross-origin writes from browsers.

@@ -84,8 +84,8 @@ impl Context {
     /// Handles a request, adds the common headers, and compresses the response if the client
     /// accepts gzip.
     ///
-    /// An `async fn` would store `request` in its future, and the future of a blocking query lives
-    /// for minutes. Returning `impl Future` saves that memory.
+    /// This is not an `async fn`, because that would keep `request` in the returned future. A
+    /// blocking query would then hold that memory for minutes.
     pub(super) fn answer(
         &self,
         request: Request,
@@ -148,7 +148,7 @@ impl Context {
         }
     }
 
-    /// Waits for a future, or returns early when the agent stops.
+    /// Awaits `waiting`. Fails with status 503 if the agent starts to shut down first.
     pub(super) async fn unless_stopping<T>(
         &self,
         waiting: impl Future<Output = T>,

@@ -44,8 +44,8 @@ pub(super) struct Endpoint {
 #[derive(Debug)]
 pub(super) struct Unsupported {
     pub(super) name: &'static str,
-    /// The values that are not rejected, because they do not turn the unsupported feature on. An
-    /// example is the empty value in `?wan=`.
+    /// Values of this parameter that are still accepted, because they leave the unsupported feature
+    /// off. For example, `?wan=` with an empty value is accepted.
     pub(super) harmless: &'static [&'static str],
     pub(super) why: &'static str,
 }
@@ -216,7 +216,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     ),
 ];
 
-/// Defines an endpoint for the cluster's data. It rejects a `?dc` that names another datacenter.
+/// Defines an endpoint that serves cluster-wide data. The endpoint rejects requests whose `?dc`
+/// names another datacenter.
 const fn cluster(
     path: &'static str,
     methods: &'static [Method],

@@ -22,7 +22,7 @@ pub(super) struct Freshness {
 }
 
 impl Freshness {
-    /// Builds a JSON reply with this metadata in its headers.
+    /// Builds a JSON reply whose headers report the read's raft index, staleness and cache status.
     pub(super) fn reply<T: Serialize>(self, request: &ApiRequest, body: &T) -> HandlerResult {
         let reply = Reply::json(&request.params, body)?;
         let reply = reply.with_freshness(&self.found, self.consistency);
@@ -123,7 +123,8 @@ pub(super) async fn apply_filter<T: Serialize>(
     filtered(items, text).await
 }
 
-/// Filters a list, and lets other tasks run after each item.
+/// Returns the items that match the filter expression `text`. Yields to other tasks after each
+/// item.
 async fn filtered<T: Serialize>(items: Vec<T>, text: &str) -> Result<Vec<T>, Refusal> {
     let bad = |error: FilterError| {
         Refusal::bad(format!(

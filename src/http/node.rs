@@ -26,8 +26,8 @@ use crate::why::{Details, Report, ServerWord};
 pub(crate) const OWN_ADDRESS: &str =
     "is this agent's own address; specify the address of another agent";
 
-/// Why a request failed. The client sees the error message, so it uses Consul's wording wherever
-/// Consul has the same error.
+/// Why a request failed. These messages are sent to API clients, so they match Consul's wording
+/// wherever Consul has the same error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeError {
     /// No leader was elected or reachable within `rpc_hold_timeout`.
@@ -133,7 +133,7 @@ pub struct AutopilotServer {
     pub is_healthy: bool,
     /// Time since the server last responded to the leader; `None` if it never has.
     pub last_contact: Option<Duration>,
-    /// The leader's term if the server has responded during that term; otherwise 0.
+    /// The current raft term, or 0 if the server has not responded to the leader in this term.
     pub last_term: u64,
     /// The last raft log index that the server is known to have.
     pub last_index: u64,
@@ -167,15 +167,15 @@ pub struct Abandoned {
     pub cluster: ClusterId,
     /// The names of the other servers in the abandoned bootstrap attempt.
     pub others: Vec<String>,
-    /// Whether this server had already stored raft data for the abandoned cluster. If so, the agent
-    /// restarts to delete that data.
+    /// Whether this server had already stored raft data during the abandoned bootstrap attempt. If
+    /// so, the agent restarts to delete that data.
     pub wipes_raft: bool,
 }
 
 /// Describes how up to date a snapshot was when a server took it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSnapshot {
-    /// The raft index of the last change in the snapshot.
+    /// Whether the server knew who the leader was when it took the snapshot.
     pub index: u64,
     /// Whether the server knew a leader.
     pub known_leader: bool,

@@ -24,9 +24,9 @@ use crate::types::duration;
 /// Default maximum size of a KV value in bytes (`kv_max_value_size`).
 pub const VALUE_BYTES_MAX: usize = 512 * 1024;
 
-/// Limits the random jitter that is added to a blocking query's timeout: at most `wait /
-/// JITTER_DIVISOR`, as in Consul. Jitter keeps queries that started together from all timing out
-/// together.
+/// A blocking query's timeout is extended by a random amount, so that queries that start together
+/// do not all time out together. As in Consul, the extension is at most the timeout divided by this
+/// number.
 const JITTER_DIVISOR: u32 = 16;
 
 /// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
@@ -59,7 +59,7 @@ impl Defaults {
     }
 }
 
-/// The parameters of the query string, in their order.
+/// The parameters of a URL's query string, in the order that the client sent them.
 #[derive(Debug, Clone)]
 pub(super) struct Params {
     pairs: Vec<(String, String)>,
@@ -99,13 +99,14 @@ impl Params {
         Some(&pair.1)
     }
 
-    /// Every value of a parameter, in their order.
+    /// Returns all values of a repeated query parameter, in the order that they appear in the URL.
     pub(super) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let under_name = self.pairs.iter().filter(move |(known, _)| known == name);
         under_name.map(|(_, value)| value.as_str())
     }
 
-    /// The conditions on node metadata, given as `node-meta=name:value`.
+    /// Returns the name and value from each `?node-meta=name:value` parameter. These parameters
+    /// filter results by node metadata.
     pub(super) fn node_meta(&self) -> Vec<(String, String)> {
         let pairs = self.values("node-meta").map(|pair| {
             let (name, value) = pair.split_once(':').unwrap_or((pair, ""));
@@ -126,8 +127,8 @@ impl Params {
 
     /// Returns whether `?recurse` is set, which extends the request to all keys under a prefix.
     ///
-    /// Consul ignores the value, so there a DELETE with `?recurse=false` removes the whole subtree.
-    /// Here, `false` and `0` turn recursion off.
+    /// Unlike Consul, Quorate treats `?recurse=false` and `?recurse=0` as off. Consul ignores the
+    /// value, so a DELETE with `?recurse=false` would remove the whole subtree.
     pub(super) fn recurses(&self) -> bool {
         let value = self.value("recurse");
         value.is_some_and(|value| !matches!(value, "false" | "0"))
@@ -195,8 +196,8 @@ impl Params {
         Ok(wait.saturating_add(jitter))
     }
 
-    /// Combines a query with the request's consistency and blocking parameters. See [`Self::wait`]
-    /// for `random`.
+    /// Builds a `Read` from `query` and the request's consistency and blocking parameters. `random`
+    /// sets the timeout's jitter; see [`Self::wait`].
     pub(super) fn read(&self, query: Query, random: f64) -> Result<Read, Refusal> {
         let consistency = self.consistency()?;
         let wait = self.wait(random)?;
@@ -222,7 +223,7 @@ fn parse_u64(text: &str) -> Option<u64> {
 /// A request for one endpoint.
 #[derive(Debug)]
 pub(super) struct ApiRequest {
-    /// One of the methods that the endpoint accepts.
+    /// The HTTP method. The router has already checked that the endpoint accepts it.
     pub(super) method: Method,
     /// The decoded path after the endpoint's prefix: `a/b` for `/v1/kv/a/b`. May be empty.
     pub(super) rest: String,
@@ -230,8 +231,8 @@ pub(super) struct ApiRequest {
     pub(super) params: Params,
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
     pub(super) random: f64,
-    /// A copy of the `Accept` header. A `HeaderValue` points into the connection's read buffer, so
-    /// keeping one would force hyper to allocate a second 8 KiB buffer.
+    /// The `Accept` header, copied into its own allocation. The original `HeaderValue` points into
+    /// hyper's read buffer. Holding on to it would force hyper to allocate a second 8 KiB buffer.
     pub(super) accept: Option<Box<str>>,
     /// The request body. The mutex only makes the request `Sync`, so that it can be borrowed across
     /// an `await`; it is never contended.
@@ -306,8 +307,8 @@ impl ApiRequest {
     }
 }
 
-/// A size limit for request bodies. `max` is in bytes. `setting` names the configuration setting
-/// that the error message mentions.
+/// A size limit for request bodies, of `max` bytes. If a body is too large, the error message
+/// points the user to the configuration key `setting`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BodyLimit {
     pub(super) max: usize,

@@ -1,4 +1,4 @@
-//! Accepts connections and serves the API on them until it is told to stop.
+//! The HTTP server, which accepts connections and serves the API until shutdown.
 //!
 //! The server limits the number of connections, both in total and per client address. Request
 //! headers have a size limit and a timeout; `request` enforces the limits for bodies. Graceful
@@ -31,8 +31,8 @@ use super::node::Node;
 use crate::host::{Refused, Stream, descriptor_share, lock, propagate_panic};
 use crate::tls::Tls;
 
-/// Maximum number of open connections; any more are closed. If a third of the file descriptor limit
-/// is lower, that applies instead.
+/// Maximum number of open HTTP connections. New connections beyond the limit are closed. The limit
+/// is also capped at a third of the process's file descriptor limit.
 ///
 /// The number is high because each blocking query holds a connection, and a proxy may watch
 /// thousands of services.
@@ -103,7 +103,8 @@ impl Api {
         }
     }
 
-    /// Serves one listener, like [`serve`].
+    /// Serves the HTTP API on `listener` until `stop` completes. See [`serve`] for how shutdown
+    /// works.
     ///
     /// # Panics
     /// If an endpoint panics.

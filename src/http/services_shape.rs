@@ -71,7 +71,8 @@ impl AgentServiceJson {
         }
     }
 
-    /// Sets `ContentHash`, and also returns the hash for the response header.
+    /// Fills in the `ContentHash` field. Also returns the hash, so that the caller can send it in a
+    /// response header.
     pub(super) fn hashed(mut self, service: &Service) -> (Self, String) {
         let hash = content_hash(service);
         self.content_hash.clone_from(&hash);

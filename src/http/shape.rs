@@ -42,7 +42,8 @@ pub struct MemberJson {
 }
 
 impl From<&Member> for MemberJson {
-    /// Converts a member. Reports Consul 1.21's protocol versions, for clients that check them.
+    /// Converts a gossip member to Consul's JSON format. Some clients check the protocol versions,
+    /// so these are set to the values that Consul 1.21 reports.
     fn from(member: &Member) -> Self {
         Self {
             name: member.says.name.to_string(),
@@ -263,7 +264,7 @@ impl From<KvEntry> for KvJson {
     }
 }
 
-/// A key with the session that locked it.
+/// A KV entry, together with the session that holds its lock, if any.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct LockedKvJson {

@@ -15,13 +15,13 @@ pub struct WhyJson {
     pub code: String,
     /// One line that explains why the agent is or is not ready, with specific names and counts.
     pub line: String,
-    /// The meaning of the code, in one sentence.
+    /// One sentence that explains what `code` means.
     pub meaning: String,
     /// What the operator can do.
     pub advice: String,
-    /// The names, addresses or join sources that are missing or cause the problem.
+    /// The node names, addresses or `retry_join` entries that are missing or prevent readiness.
     pub missing: Vec<String>,
-    /// When the reason code last changed (RFC 3339, UTC).
+    /// When `code` last changed (RFC 3339, UTC).
     pub since: String,
     /// Seconds since the reason code last changed.
     pub since_seconds: f64,
@@ -63,7 +63,8 @@ pub(crate) struct DetailedWhyJson {
 struct DetailedSourceJson {
     #[serde(flatten)]
     status: SourceJson,
-    /// The join source's last successful lookup; null if there was none.
+    /// The result of the last successful address lookup for this `retry_join` entry; null if no
+    /// lookup has succeeded.
     #[serde(default)]
     found: Option<FoundJson>,
 }
@@ -76,7 +77,8 @@ pub struct FoundingJson {
     pub expect: Option<u32>,
     /// Names of the servers that are ready to bootstrap, including this one.
     pub here: Vec<String>,
-    /// Servers, addresses and join sources that must respond before the bootstrap can continue.
+    /// The servers, addresses and `retry_join` entries that have not responded yet. The cluster
+    /// bootstrap is waiting for them.
     pub silent: Vec<String>,
     /// The server that leads the bootstrap attempt, or will lead it; null if there is none.
     pub proposer: Option<String>,
@@ -88,35 +90,39 @@ pub struct FoundingJson {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SourceJson {
-    /// The join source as configured, with secrets redacted.
+    /// The `retry_join` entry as configured, with secrets redacted.
     pub source: String,
-    /// The join source's current activity: `resolving`, `joining`, `waiting`, `resting` or `ended`.
+    /// What the agent is doing with this `retry_join` entry: `resolving`, `joining`, `waiting`,
+    /// `resting` or `ended`.
     pub doing: String,
     /// The number of join attempts since the agent last started looking for peers. It is 0 while
-    /// `doing` is `resting`.
+    /// this `retry_join` entry is idle (`resting`).
     pub attempt: u32,
-    /// For how many seconds the current attempt has lasted; null if there is none.
+    /// Seconds since the current join attempt started; null if no attempt is running.
     pub busy_seconds: Option<f64>,
-    /// The reason code of the last attempt if it failed; otherwise empty.
+    /// A short code for why the last join attempt failed; empty if it did not fail.
     pub code: String,
-    /// The complete error of the last failed attempt.
+    /// The full error message of the last failed join attempt.
     pub error: String,
     /// Addresses that responded and refused the join.
     pub refused: Vec<RefusedJson>,
-    /// Seconds since the join source's last failed attempt; null if none failed.
+    /// Seconds since a join through this `retry_join` entry last failed; null if no attempt has
+    /// failed.
     pub failed_seconds_ago: Option<f64>,
-    /// Seconds until the join source's next attempt; null if none is planned.
+    /// Seconds until the agent tries this `retry_join` entry again; null if no retry is scheduled.
     pub next_attempt_seconds: Option<f64>,
 }
 
-/// The last successful lookup of a join source, in the format of `quorate discover -json`.
+/// The result of the last successful address lookup for a `retry_join` entry. The format matches
+/// `quorate discover -json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundJson {
-    /// How many addresses the join source listed, including this agent's own.
+    /// The number of addresses found for the `retry_join` entry. This agent's own address counts
+    /// too.
     pub count: usize,
-    /// Whether the whole lookup succeeded. For example, this is false if one of several cloud
-    /// regions could not be queried.
+    /// Whether every part of the address lookup succeeded. For example, this is false if one of
+    /// several cloud regions could not be queried.
     pub complete: bool,
     /// The failed parts of the lookup, such as cloud regions that could not be queried. At most 8
     /// are listed.
@@ -167,7 +173,7 @@ pub struct ServerWhyJson {
     /// One line that explains why the server is or is not ready, with specific names and counts.
     /// Empty if the server did not respond.
     pub line: String,
-    /// The names, addresses or join sources that are missing or cause the problem.
+    /// The node names, addresses or `retry_join` entries that are missing or prevent readiness.
     pub missing: Vec<String>,
     /// Why the server did not respond; empty if it did.
     pub error: String,
@@ -197,9 +203,9 @@ impl DetailedWhyJson {
         }
     }
 
-    /// Hashes the report for blocking requests, which wait until the hash differs from `?hash`.
-    /// Elapsed times and countdowns are left out, so that the passing of time alone wakes no
-    /// client.
+    /// Hashes this readiness report. A client passes the hash back as `?hash` to wait for the
+    /// report to change. Elapsed times and countdowns are not hashed, because they change
+    /// constantly.
     pub(super) fn content_hash(&self) -> String {
         let mut ageless = self.clone();
         ageless.since_seconds = 0.0;

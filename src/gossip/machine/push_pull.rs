@@ -14,10 +14,12 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::Table;
 use crate::gossip::wire::{MemberList, Message};
 
-/// The result of a member list exchange: the agent that responded, or why no list was merged.
+/// The result of exchanging member lists with a peer. `Ok` identifies the peer. `Err` says why its
+/// list was not merged.
 pub(crate) type Outcome = Result<Partner, GossipError>;
 
-/// The parts of the machine that a push/pull may change, borrowed for one step.
+/// Handles one step of a push/pull, an exchange of member lists over TCP. It borrows the parts of
+/// the gossip state that the exchange may change.
 pub(crate) struct PushPull<'a> {
     pub(super) now: Instant,
     pub(super) phase: Phase,
@@ -44,8 +46,8 @@ impl PushPull<'_> {
             .admission
             .defer(list, theirs)
             .ok_or(Message::Deferred)?;
-        // Remember the peer's cluster, unless this agent has already found a different cluster. An
-        // agent that knows of two clusters joins neither.
+        // Record which cluster the peer belongs to. Skip this if this agent has already found a
+        // different cluster, because recording a second cluster would stop it from joining either.
         if list.cluster().is_none() || list.cluster() == cluster {
             self.admission.meet(self.now, list, &theirs.from);
         }
@@ -75,9 +77,9 @@ impl PushPull<'_> {
         }
     }
 
-    /// Handles a peer's response in a background exchange of member lists, as opposed to a join.
-    /// While this agent is still trying its own join addresses, the peer's list may be set aside to
-    /// merge later.
+    /// Handles a peer's response to a background member list exchange. If this agent is still
+    /// trying its own join addresses, it may postpone merging the peer's list. Responses to join
+    /// requests go directly to `handle_response` instead.
     pub(crate) fn handle_or_defer(self, addr: SocketAddr, answer: Message) -> Outcome {
         let Message::List(list) = answer else {
             return self.handle_response(addr, answer);

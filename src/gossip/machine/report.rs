@@ -20,15 +20,15 @@ use crate::gossip::wire::Mismatch;
 use crate::host::{LogLimiter, Refusal};
 use crate::types::{NodeId, NodeName, Reason};
 
-/// The threshold for warning that UDP may be blocked: one member misses a UDP probe but answers
-/// over TCP this many times in a minute.
+/// If a member misses a UDP probe but answers over TCP this many times in a minute, the agent warns
+/// that UDP may be blocked.
 ///
-/// Ordinary packet loss stays below the threshold. At 10% loss, this happens about three times a
-/// minute.
+/// Ordinary packet loss does not trigger the warning: a 10% loss rate causes only about three such
+/// misses a minute.
 const TCP_ONLY_WARNING: usize = 8;
 
-/// Maximum length of `Report::tcp_only`, which records each time that a member missed a UDP probe
-/// but answered over TCP.
+/// Maximum number of events kept in `Report::tcp_only`. Each event is a member missing a UDP probe
+/// but answering over TCP.
 const TCP_ONLY_KEPT: usize = 64;
 
 /// The key for log rate limiting. Events with the same key are logged at most once a minute.
@@ -45,7 +45,8 @@ pub(crate) struct Report {
     pub(crate) counters: Counters,
     pub(super) key_uses: KeyUses,
     pub(super) conflicts: ConflictLog,
-    /// An updated list of recent conflicts that `Driver` has yet to publish to subscribers.
+    /// The list of recent member conflicts, if it has changed since `Driver` last sent it to
+    /// subscribers.
     pub(super) unpublished: Option<Arc<[SeenConflict]>>,
     tcp_only: VecDeque<(NodeId, Instant)>,
     log: LogLimiter<LogKey>,
@@ -69,8 +70,8 @@ impl Report {
         }
     }
 
-    /// Counts and logs a conflict, whether this agent refused the peer or the peer refused this
-    /// agent.
+    /// Counts and logs a conflict with a peer, such as a duplicate node name. Either side may have
+    /// refused the other.
     pub(super) fn refused(&mut self, now: Instant, conflict: &Conflict) {
         let counters = &mut self.counters;
         match conflict.kind {
@@ -84,8 +85,8 @@ impl Report {
     /// Reports a datagram from another cluster, and schedules a member list exchange to learn the
     /// sender's name.
     ///
-    /// An agent without a cluster id skips the exchange. The exchange would introduce it to a
-    /// second cluster, and an agent that knows of two clusters joins neither.
+    /// If this agent has no cluster id yet, it skips the exchange. Otherwise it would learn of a
+    /// second cluster, and would then refuse to join either cluster.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());
         let has_no_cluster = ours.cluster.is_none();
@@ -107,7 +108,7 @@ impl Report {
         self.refused(now, &conflict);
     }
 
-    /// Counts a push/pull that this agent started and that failed.
+    /// Counts a failed outgoing member list exchange.
     pub(crate) const fn exchange_failed(&mut self, error: &GossipError) {
         use GossipError::{KeyAbsentThere, KeyMismatch, KeyMissing};
         if matches!(
@@ -131,7 +132,8 @@ impl Report {
         debug!(%addr, %error, "gossip datagram ignored");
     }
 
-    /// Reports a message that could not be decrypted, or should have been encrypted.
+    /// Reports a received message that either could not be decrypted or was plaintext when
+    /// encryption is required.
     pub(super) fn key_mismatch(
         &mut self,
         now: Instant,
@@ -174,8 +176,8 @@ impl Report {
     }
 }
 
-/// Looks up the name of the member at `addr`. TCP connections come from ephemeral ports, so a
-/// matching IP address is enough if only one member has that IP address.
+/// Returns the name of the member at `addr`. If only one member has that IP address, the port is
+/// ignored, because TCP connections come from ephemeral ports.
 fn name_at(list: &List, addr: SocketAddr) -> Option<&str> {
     let all = list.visible().map(|entry| &entry.says);
     let at_ip: Vec<_> = all.filter(|it| it.gossip_addr.ip() == addr.ip()).collect();

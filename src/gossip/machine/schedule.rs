@@ -1,5 +1,5 @@
-//! Schedules periodic work: push/pulls with live members, and attempts to reconnect to failed
-//! members.
+//! Schedules periodic gossip work: exchanging member lists with live members, and reconnecting to
+//! failed members.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
 
-/// How long a member's failure counts as recent. The agent tries to reconnect to a recently failed
-/// member every second, so that the cluster recovers within 10 s after a partition ends.
+/// How long after a member fails the agent keeps making frequent reconnection attempts, one per
+/// second. The goal is to recover within 10 s once a network partition ends.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
-/// Members that have been down for longer than `RECENT_FAILURE` are retried only once in this many
-/// ticks. A tick is one second.
+/// Seconds between attempts to reconnect to members that have been down for longer than
+/// `RECENT_FAILURE`. The schedule ticks once a second.
 const SLOW_TICKS: u64 = 10;
 
 /// The cluster size above which member lists are exchanged less often. The configured interval is
@@ -28,11 +28,12 @@ const SLOW_TICKS: u64 = 10;
 /// `pushPullScaleThreshold`.
 const PUSH_PULL_SCALE: usize = 32;
 
-/// When this agent hears from an unknown or conflicting agent, it follows up by exchanging member
-/// lists ([`FollowUps`]). This is the minimum interval between follow-ups to one address.
+/// Minimum time between two follow-ups to the same address. A follow-up is a member list exchange
+/// with an unknown or conflicting peer; see [`FollowUps`].
 const FOLLOW_UP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Maximum number of push/pulls with unknown or conflicting agents per `FOLLOW_UP_INTERVAL`.
+/// When this agent hears from an unknown or conflicting peer, it exchanges member lists with that
+/// peer. This is the maximum number of such exchanges per `FOLLOW_UP_INTERVAL`.
 const FOLLOW_UPS_MAX: usize = 16;
 
 /// When periodic work is due.
@@ -47,8 +48,8 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Creates the schedule. The first periodic member list exchange has a random delay, so that
-    /// agents started together do not all run theirs at the same time.
+    /// Creates the schedule. The first member list exchange is delayed by a random amount, so that
+    /// agents that start together do not all exchange lists at once.
     pub(super) fn new(now: Instant, push_pull: Duration, mut rng: StdRng) -> Self {
         Self {
             next_tick: now + TICK,
@@ -74,7 +75,8 @@ impl Schedule {
         others.choose(&mut self.rng)
     }
 
-    /// Picks a random failed member to reconnect to at this tick.
+    /// Picks a random failed member for the next reconnection attempt. Members that failed long ago
+    /// are considered only once every `SLOW_TICKS` ticks.
     pub(super) fn random_failed(&mut self, now: Instant, list: &List) -> Option<Identity> {
         let is_slow_tick = self.ticks.is_multiple_of(SLOW_TICKS);
         list.iter()

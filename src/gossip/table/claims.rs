@@ -4,9 +4,9 @@
 //! Either the member has moved, or its data directory was copied and both processes are running.
 //! The new process is therefore not admitted until the old process is found to be down (ADR 11).
 //!
-//! When this agent restarts, its member list is empty, so it would admit whichever process it heard
-//! from first. To prevent that, the agent remembers each member's address across restarts. It
-//! probes this *home* address before it admits the member at any other address.
+//! After a restart, this agent's member list is empty, so it cannot tell which of two such
+//! processes is the original. The agent therefore saves each member's address, called its *home*,
+//! across restarts. It probes the home address before it admits the member at any other address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,22 +18,23 @@ use crate::gossip::call::Call;
 use crate::gossip::wire::Record;
 use crate::types::{Announcement, ClusterId, NodeId};
 
-/// How long a claim stays valid after it was last received. A claim is an announcement that uses a
-/// live member's node id from a new address.
+/// How long to remember that a live member's node id was announced from a new address. The time
+/// counts from the most recent such announcement.
 ///
-/// This is long enough to detect a hung process at the old address (`Tuning::hung`). It is also
-/// short enough that a duplicate process is not admitted long after it has stopped.
+/// This leaves enough time to detect that the process at the old address is hung (`Tuning::hung`).
+/// With a much longer time, the new process could be admitted long after it has stopped.
 const CLAIM_TTL: Duration = Duration::from_secs(10);
 
-/// How long to delay admitting a member at a new address while its old address is probed. The probe
-/// may wait in a queue, so this is three times the probe's timeout.
+/// Maximum time to wait for a probe of a member's old address before admitting the member at a new
+/// address. This is three times the probe's own timeout, because the probe may be queued first.
 const OLD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Tracks members that appear to have changed address. An announcement from the new address waits
-/// here until the member is known to be gone from the old address.
+/// Tracks members that appear to have changed address. The new address is not accepted until the
+/// member is known to be gone from its old address.
 #[derive(Debug, Default)]
 pub(crate) struct Claims {
-    /// For each member, the newest announcement from its new address, and when it arrived.
+    /// The announcements of members that are waiting to be admitted at a new address. Only the
+    /// newest announcement per member is kept, with its arrival time.
     waiting: BTreeMap<NodeId, (Record, Instant)>,
     homes: BTreeMap<NodeId, Home>,
 }
@@ -54,10 +55,10 @@ impl Claims {
         self.homes.remove(&node_id);
     }
 
-    /// Returns whether the announcement `says` must wait for a probe of the member's old address.
+    /// Returns whether to delay admitting a member until its previous address has been probed.
     ///
-    /// This applies if the member had a different address before this agent restarted. The first
-    /// call for such a member adds the probe to `calls`.
+    /// The probe is needed if the address in `says` differs from the address saved before this
+    /// agent restarted. The first time this happens for a member, the probe is queued in `calls`.
     pub(super) fn waits_for_old_address(
         &mut self,
         now: Instant,
@@ -83,7 +84,8 @@ impl Claims {
         }
     }
 
-    /// Removes the held announcement for a node id, and returns it unless it has expired.
+    /// Takes the announcement of a member that was waiting to be admitted at a new address. Returns
+    /// `None` if there is no such announcement or it has expired.
     pub(super) fn take(&mut self, now: Instant, node_id: NodeId) -> Option<Record> {
         let (claim, arrived) = self.waiting.remove(&node_id)?;
         (now.saturating_duration_since(arrived) <= CLAIM_TTL).then_some(claim)

@@ -1,4 +1,4 @@
-//! One member in the table, and its status.
+//! An entry in the gossip member table: what this agent knows about one member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use crate::gossip::identity::{Identity, Life};
 use crate::gossip::wire::{Intent, IntentKind, Record};
 use crate::types::{Announcement, MemberStatus};
 
-/// How long a member that left stays in the list (Serf's `TombstoneTimeout`).
+/// How long to keep a member in the member list after it has left. Serf calls this
+/// `TombstoneTimeout`.
 pub(super) const LEFT_KEPT: Duration = Duration::from_hours(24);
 
 /// A member's announcement and liveness state.
@@ -52,9 +53,9 @@ impl Entry {
         entry
     }
 
-    /// Returns a copy of this entry with its announcement replaced by `says`, which must come from
-    /// the same process. The old address is kept, because a running process cannot change its
-    /// address.
+    /// Returns a copy of this entry with the updated announcement `says`. The member must not have
+    /// restarted in between. The gossip address in `says` is ignored, because a running process
+    /// cannot change its address.
     pub(super) fn with(&self, mut says: Announcement) -> Self {
         says.gossip_addr = self.says.gossip_addr;
         let says = Arc::new(says);
@@ -84,9 +85,9 @@ impl Entry {
         self.state == foca::State::Down
     }
 
-    /// Returns whether `says` comes from a second process that competes for this member's node id.
-    /// That requires the member to be live and the addresses to differ. A new process at the same
-    /// address is just a restart.
+    /// Returns whether the announcement `says` comes from a second process that uses this member's
+    /// node id. This is the case only if the member is live and the second process has a different
+    /// address. A new process at the same address is just a restart.
     pub(crate) fn is_claimed_by(&self, says: &Announcement) -> bool {
         !self.is_down()
             && says.generation != self.says.generation
@@ -99,8 +100,8 @@ impl Entry {
         self.is_down() && self.current_intent() == Some(IntentKind::Prune)
     }
 
-    /// The status that users see. As in Consul, forcing a live member to leave has no lasting
-    /// effect.
+    /// Returns the member status that is shown to users. As in Consul, a live member stays `Alive`
+    /// even if an operator runs `force-leave` on it.
     pub(crate) fn status(&self) -> MemberStatus {
         match (self.is_down(), self.current_intent()) {
             (false, Some(IntentKind::Leave)) => MemberStatus::Leaving,

@@ -38,8 +38,8 @@ impl List {
         &self.own
     }
 
-    /// Returns the cluster that this list accepts members from. This is normally the agent's own
-    /// cluster. If the agent has no cluster id yet, the id is taken from the other listed members.
+    /// Returns the id of the cluster whose members may be added to this list. This is normally the
+    /// agent's own cluster id. If the agent has no id yet, the other members' id is used.
     pub(crate) const fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
@@ -48,7 +48,7 @@ impl List {
         self.entries.get(&node_id)
     }
 
-    /// All entries in the order of node ids, including pruned ones.
+    /// Iterates over all members in node id order, including members that are marked for removal.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values()
     }
@@ -96,7 +96,8 @@ impl List {
             .filter_map(|(_, node_id)| self.get(*node_id))
     }
 
-    /// Returns whether `entry` is a client that is down, and a newer member now has its name.
+    /// Returns whether `entry` is a client agent that is down and whose name has been taken by a
+    /// newer member.
     ///
     /// A client without a persistent disk gets a new node id at each start, but to users it is
     /// still the same node. A server never counts as replaced, because raft may still list it as a

@@ -1,5 +1,5 @@
-//! The member table: applies announcements, leave intents and failure detector results to the
-//! member list.
+//! The member table. It keeps the member list up to date as members announce themselves, leave or
+//! fail.
 //!
 //! The table does no I/O and reads no clock. It tells the failure detector about a member only
 //! after the member passes the checks in `rules`. Members of other clusters are therefore never
@@ -30,16 +30,18 @@ use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
 pub(crate) use list::{List, by_name};
 
-/// Whether an announcement or leave intent changed the table.
+/// Whether a gossiped update changed the member table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Update {
-    /// The table changed, so the update should be rebroadcast.
+    /// The member table changed, so the update should be gossiped to other members.
     New,
-    /// The update is a duplicate, is outdated, or is being held for later.
+    /// The member table did not change. The update is a duplicate, is outdated, or cannot be
+    /// applied yet.
     Old,
 }
 
-/// Work that table changes have queued for the state machine.
+/// Work that results from changes to the member table, such as broadcasts to send. The gossip state
+/// machine carries it out later.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     /// Updates for the failure detector.
@@ -114,8 +116,8 @@ impl Table {
 
     /// Replaces this agent's own announcement.
     ///
-    /// An agent without a cluster id may have admitted members of some other cluster. Once `says`
-    /// has a cluster id, such members are marked for removal.
+    /// While this agent had no cluster id, it may have admitted members of any cluster. If `says`
+    /// has a cluster id, members of other clusters are now marked for removal.
     pub(crate) fn set_own(&mut self, says: Announcement) {
         let (node_id, ours) = (says.node_id, says.cluster);
         if let Some(own) = self.list.get(says.node_id) {
@@ -141,8 +143,8 @@ impl Table {
         self.upsert(Record::alive(says, renewal))
     }
 
-    /// Applies one record of a peer's member list. If the record causes a conflict, the local list
-    /// is unchanged.
+    /// Merges one record from a peer's member list into the local list. On a conflict, such as a
+    /// duplicate node name, the local list is unchanged.
     pub(crate) fn apply_record(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (identity, intent, down_for_s) = (record.identity(), record.intent, record.down_for_s);
         let member = foca::Member::new(identity, record.incarnation, record.state);
@@ -164,7 +166,8 @@ impl Table {
         }
     }
 
-    /// Applies a leave intent, or ignores it if the member is unknown.
+    /// Records that a member is leaving deliberately. Does nothing if the member is unknown or
+    /// `intent` is outdated.
     pub(crate) fn apply_intent(&mut self, intent: Intent) -> Update {
         let entry = self.list.get(intent.node_id);
         let Some(entry) = entry.filter(|entry| intent.life >= entry.life()) else {
@@ -189,9 +192,8 @@ impl Table {
         let (says, own) = (&record.says, self.list.own());
         let is_up = record.state != State::Down;
         if says.node_id == own.node_id {
-            // The record describes an older process with this agent's node id at another address.
-            // Schedule a member list exchange with that address to see whether the process still
-            // runs.
+            // If an older process used this agent's node id at another address, that process may
+            // still be running. Schedule a member list exchange with its address to find out.
             if says.generation < own.generation && says.gossip_addr != own.gossip_addr && is_up {
                 self.follow_ups.conflicting = Some(says.gossip_addr);
             }
@@ -217,12 +219,12 @@ impl Table {
 
     /// Adds a new member, or replaces the entry of a member that has restarted.
     fn add_process(&mut self, record: Record) {
-        // Mark live members with the same name as down; the failure detector would take seconds to
-        // do so. This happens when an agent restarts with a wiped data directory: it keeps its name
-        // and address, but gets a new node id. All other name clashes were refused earlier.
+        // An agent that restarts with a wiped data directory keeps its name and address, but gets a
+        // new node id. Mark its old entry as down now, rather than wait seconds for the failure
+        // detector. Any other kind of name clash has already been refused.
         //
-        // Skip this if the new member is down. Its name was not checked in that case, so the live
-        // member may well be the rightful owner.
+        // Skip this if the new member is down. Members that are down bypass the name check, so the
+        // name may rightfully belong to the live member.
         if record.state != State::Down {
             let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
             let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
@@ -232,8 +234,8 @@ impl Table {
         }
         let identity = record.identity();
         let mut entry = Entry::new(record.says, record.renewal);
-        // Keep the old entry's leave intent. Gossip can arrive out of order, so the intent may
-        // already refer to the new process.
+        // Carry over any leave notice (`intent`) from the entry being replaced. Gossip can arrive
+        // out of order, so the notice may be about the restarted process.
         entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
         entry.observe(record.renewal, 0, record.state, self.now);
         self.list.insert(entry);
@@ -242,9 +244,9 @@ impl Table {
             .push(foca::Member::new(identity, 0, record.state));
     }
 
-    /// Returns whether the failure detector needs this update. An update about another member is
-    /// needed if it differs from the stored state. An update about this agent is needed only if it
-    /// says suspect or down, which this agent must refute.
+    /// Returns whether to pass the gossiped state `member` on to the failure detector. Another
+    /// member's state is passed on if it has changed. This agent's own state is passed on only if
+    /// it is suspect or down, so that the detector can refute it.
     fn is_news_to_detector(&self, member: &foca::Member<Identity>) -> bool {
         let (node_id, renewal) = (member.id().node_id, member.id().life.renewal);
         self.list.get(node_id).is_some_and(|it| {
@@ -284,8 +286,8 @@ impl Table {
         self.update_own(|own| own.observe(renewal, 0, state, now));
     }
 
-    /// Checks whether `says` comes from a newer process that uses a live member's node id at a
-    /// different address. If so, returns the identity of the live member.
+    /// Returns the live member whose node id is being claimed by the announcement `says`, if any.
+    /// An announcement is a claim if it comes from a newer process at a different address.
     pub(crate) fn claimed(&self, says: &Announcement) -> Option<Identity> {
         let known = self.list.get(says.node_id)?;
         let is_claim = known.is_claimed_by(says) && says.is_newer(&known.says);
@@ -309,8 +311,9 @@ impl Table {
         }
     }
 
-    /// Handles the end of the probe that looked for a member at its old address. If the probe did
-    /// not find the member, the member can now be admitted at its new address.
+    /// Stops waiting for a member to answer at the address that it had before this agent restarted.
+    /// Call this when the probe of that address ends. If the member was not found there, it can now
+    /// be admitted at its new address.
     pub(crate) fn forget_old_address(&mut self, node_id: NodeId) {
         self.claims.forget_old_address(node_id);
         if self.list.get(node_id).is_none() {
@@ -340,7 +343,7 @@ impl Table {
         }
     }
 
-    /// Declares a member down, and broadcasts an intent to prune it from all member lists.
+    /// Declares a member down, and tells all other agents to remove it from their member lists.
     pub(crate) fn prune(&mut self, member: Identity) {
         self.mark_down(&member);
         self.apply_intent(Intent::about(member, IntentKind::Prune));

@@ -1,8 +1,7 @@
 //! The checks that a member must pass to be added to the member list.
 //!
-//! A conflict between two members never causes a third member to be refused. Consul, by contrast,
-//! refuses a whole list if any two of its members conflict, so one duplicate keeps all new members
-//! out.
+//! Conflicts are handled per member. Consul instead refuses a peer's whole member list if two
+//! members conflict, so a single duplicate keeps all new members out.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +19,8 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
         return refuse(list, ConflictKind::Datacenter, list.own(), says);
     }
     admit_cluster(list, says)?;
-    // A live member already has this node id. Refuse the announcement if it changes the member's
-    // name, or if it comes from another process at a different address.
+    // If a live member already has this node id, refuse an announcement that renames the member or
+    // that comes from a second process at a different address.
     if let Some(known) = list.get(says.node_id).filter(|known| !known.is_down())
         && (!known.says.name.is_same(&says.name) || known.is_claimed_by(says))
     {
@@ -35,9 +34,9 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
 
 /// Checks whether to admit the peer that this agent is exchanging member lists with.
 ///
-/// This is stricter than `admit`, because the peer is certainly running, so `says` cannot be stale
-/// gossip. If the list has a newer process with the peer's node id, two processes share that id,
-/// and the peer is refused.
+/// This is stricter than `admit`. An announcement from an older process is normally just stale
+/// gossip. Here it comes directly from the peer, so the older process is still running. Two
+/// processes then share one node id, and the peer is refused.
 pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     if let Some(Entry { says: known, .. }) = list.get(says.node_id) {
         let is_older = says.generation < known.generation;
@@ -50,11 +49,11 @@ pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
     admit(list, says, foca::State::Alive)
 }
 
-/// Checks that a peer without a cluster id does not bridge two clusters, which would leak new
-/// agents from one cluster into the other.
+/// Refuses a peer that has no cluster id but is in contact with another cluster. Such a peer would
+/// link the two clusters, and new agents could end up in the wrong cluster.
 ///
-/// The peer is refused if `others`, its member list, has live members of a foreign cluster or of
-/// two different clusters.
+/// `others` is the peer's member list. Its live members must not belong to a cluster other than
+/// this agent's, or to two different clusters.
 pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record]) -> Verdict {
     if partner.cluster.is_some() {
         return Ok(());
@@ -78,8 +77,8 @@ pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record])
     })
 }
 
-/// Checks an announcement that has this agent's node id. It is a conflict unless it comes from this
-/// process or from an earlier run.
+/// Checks a received announcement that carries this agent's own node id. Returns a conflict unless
+/// the announcement came from this process or from an earlier run of this agent.
 pub(super) fn admit_own(list: &List, says: &Announcement) -> Verdict {
     let own = list.own();
     let is_elsewhere = says.generation == own.generation && says.gossip_addr != own.gossip_addr;
@@ -98,8 +97,8 @@ fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
     if list.own().cluster.is_some() {
         return refuse(list, ConflictKind::Cluster, list.own(), says);
     }
-    // This agent has no cluster id, so `ours` was inferred from the listed members. Accept the new
-    // cluster id only if no member other than the announcer still belongs to `ours`.
+    // This agent has no cluster id of its own, so `ours` is the id that other members announced.
+    // Refuse a different id while any other member still belongs to `ours`.
     let mut others = list.iter().filter(|it| it.says.node_id != says.node_id);
     let other = others.find(|it| it.says.cluster == ours && it.status() != MemberStatus::Left);
     other.map_or(Ok(()), |other| {

@@ -40,7 +40,8 @@ pub(crate) struct Encryption {
 }
 
 impl Encryption {
-    /// Requires encryption in both directions if `keys` is set, and disables it otherwise.
+    /// Creates the encryption settings. With keys, all incoming and outgoing messages must be
+    /// encrypted. With `None`, encryption is off.
     pub(crate) const fn new(keys: Option<Keys>) -> Self {
         Self {
             keys,
@@ -49,7 +50,7 @@ impl Encryption {
         }
     }
 
-    /// Replaces the keys. Does nothing if encryption is disabled.
+    /// Replaces the gossip encryption keys. Does nothing if encryption is disabled.
     pub(crate) fn renew(&mut self, keys: Keys) {
         if let Some(held) = &mut self.keys {
             *held = keys;
@@ -65,8 +66,9 @@ impl Encryption {
         self.keys().filter(|_| self.verify_outgoing).map(Keys::own)
     }
 
-    /// The keys with which to decrypt an incoming message. Returns `None` if this agent has no
-    /// keys. Also returns `None` for a plaintext message when `verify_incoming` is off.
+    /// Returns the keys for decrypting an incoming message, or `None` if decryption does not apply.
+    /// That is the case if this agent has no keys, or if the message is plaintext and
+    /// `verify_incoming` is off.
     pub(crate) fn keys_for(&self, is_encrypted: bool) -> Option<&Keys> {
         self.keys().filter(|_| is_encrypted || self.verify_incoming)
     }
@@ -131,7 +133,8 @@ impl Encryption {
     }
 }
 
-/// Whether the datagram's header says that its sender belongs to a cluster (a non-zero tag).
+/// Returns whether the sender of `datagram` claims to belong to a cluster. A sender without a
+/// cluster fills the header's cluster tag with zeros.
 pub(crate) fn has_cluster_tag(datagram: &[u8]) -> bool {
     let header = datagram.first_chunk::<HEADER_BYTES>();
     header.is_some_and(|header| !header.ends_with(&tag(None)))

@@ -13,8 +13,8 @@ use crate::types::{ClusterId, NodeId};
 /// that has been benchmarked.
 const RECORDS_MAX: usize = 20_000;
 
-/// Maximum size of a keyring response in bytes. Enough for nine keys, or an error that includes a
-/// file name.
+/// Maximum size in bytes of a response that lists a member's gossip encryption keys. This fits nine
+/// keys, or an error message with a file name.
 const KEYS_BYTES_MAX: usize = 8 * 1_024;
 
 const KIND_LIST: u8 = 1;
@@ -27,18 +27,19 @@ const KIND_DEFERRED: u8 = 7;
 const KIND_KEYRING: u8 = 8;
 const KIND_KEYS: u8 = 9;
 
-/// The version of a member's keyring: the start time of its process, and a counter of keyring
-/// changes since then. A change request must name the current version, so a captured request cannot
-/// be replayed.
+/// Identifies a version of a member's keyring, as (process start time, number of key changes since
+/// the start). A request to change the keyring must include the current version. This stops an
+/// attacker from replaying a captured request.
 pub(crate) type KeyringVersion = (u64, u64);
 
 /// A change to the keyring, or `None` to read it.
 pub(crate) type KeyringRequest = Option<(KeyChange, KeyringVersion)>;
 
-/// The keyring after a request, or why the request failed.
+/// A member's response to a keyring request: its resulting keys and their version, or an error
+/// message.
 pub(crate) type KeyringResponse = Result<(Keys, KeyringVersion), String>;
 
-/// An agent's complete member list, as sent in a push/pull.
+/// An agent's complete member list. Two agents synchronise by exchanging these lists over TCP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemberList {
     /// The sender.
@@ -72,12 +73,12 @@ pub(crate) enum Message {
     WrongNode,
     /// Response: the requesting agent has connected to itself.
     Own,
-    /// Response: the requesting agent is refused because of this conflict.
+    /// Response: the request was refused because of a conflict, such as a duplicate node name.
     Refused(Box<Conflict>),
     /// Response: the agent is leaving and admits no more members.
     Leaving,
-    /// Response: the responding agent is still trying its own join addresses. It has set the
-    /// request's member list aside until then.
+    /// Response: the responder has not merged the received member list yet. It will handle the list
+    /// after it has tried its own join addresses.
     Deferred,
     /// A request to read or change the keyring of the member with this node id. Added in Quorate
     /// 0.2.
@@ -87,7 +88,8 @@ pub(crate) enum Message {
 }
 
 impl Message {
-    /// Turns a `List` into a `ListFor` if `member` is set.
+    /// Addresses a `List` request to `member`, so that no other agent will merge the list. Returns
+    /// the message unchanged if it is not a `List` or if `member` is `None`.
     pub(crate) fn to(self, member: Option<NodeId>) -> Self {
         match (self, member) {
             (Self::List(list), Some(node_id)) => Self::ListFor(node_id, list),

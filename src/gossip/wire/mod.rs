@@ -1,7 +1,7 @@
 //! The formats of datagrams and TCP messages, and their encryption.
 //!
-//! All sizes are limited before parsing. Memory is allocated for bytes that have arrived, never for
-//! a length that a peer claims.
+//! Size limits are checked before parsing. Buffers grow only as bytes arrive, so a peer cannot
+//! force a large allocation by sending a large length field.
 
 mod datagram;
 mod message;

@@ -1,16 +1,19 @@
 //! The wire format of a network coordinate, which is piggybacked on probe acks.
 //!
-//! A coordinate is framed like a [`News`](super::News) broadcast, but its first byte is never used
-//! by `News`. Quorate 0.1 agents therefore skip it.
+//! A coordinate is framed like a [`News`](super::News) broadcast, but starts with a byte that no
+//! `News` starts with. Quorate 0.1 does not understand coordinates, and skips them because of that
+//! byte.
 
 use serde::{Deserialize, Serialize};
 
 const KIND: u8 = 0x40;
 
-/// Maximum magnitude of any coordinate component. Real round-trip times are below a second.
+/// Maximum absolute value of each component of a network coordinate. Coordinates estimate
+/// round-trip times in seconds, and real round trips take under a second.
 const NUMBER_MAX: f64 = 10.0;
 
-/// A [`Coordinate`](crate::types::Coordinate) with Consul's eight dimensions, in seconds.
+/// The wire format of a network [`Coordinate`](crate::types::Coordinate). As in Consul, it has
+/// eight dimensions, and distances are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) vec: [f64; 8],
@@ -24,7 +27,8 @@ impl Position {
         postcard::to_stdvec(&(KIND, self)).unwrap_or_default()
     }
 
-    /// Parses an item piggybacked on a datagram. Returns `None` unless it is a valid position.
+    /// Parses a network coordinate that was piggybacked on a datagram. Returns `None` if `item` is
+    /// not a valid coordinate.
     pub(crate) fn parse(item: &[u8]) -> Option<Self> {
         let position = postcard::from_bytes(item.strip_prefix(&[KIND])?).ok();
         position.filter(Self::is_valid)

@@ -1,4 +1,5 @@
-//! The wire formats of member data: [`News`] in datagrams, and [`Record`] in push/pulls.
+//! The wire formats of member data. [`News`] is gossiped in UDP datagrams. [`Record`] is one entry
+//! in the member lists that agents exchange over TCP.
 
 use std::net::SocketAddr;
 
@@ -9,8 +10,8 @@ use crate::gossip::error::GossipError;
 use crate::gossip::identity::{Identity, Life};
 use crate::types::{Announcement, NodeId};
 
-/// Maximum record size in bytes. A record fits in an encrypted datagram together with foca's header
-/// of at most 220 bytes.
+/// Maximum encoded size of one member's record, in bytes. A record must fit in an encrypted
+/// datagram alongside the header of foca (the SWIM library), which takes up to 220 bytes.
 const RECORD_BYTES_MAX: usize = 1_100;
 
 /// Maximum length in bytes of the program version in an announcement. This is several times the
@@ -24,7 +25,7 @@ pub(crate) enum IntentKind {
     Forced,
     /// The member announced that it is leaving.
     Leave,
-    /// The member is to be removed from all lists.
+    /// Every agent should remove the member from its member list.
     Prune,
 }
 
@@ -34,8 +35,8 @@ pub(crate) enum IntentKind {
 pub(crate) struct Intent {
     /// The member that the intent is about.
     pub(crate) node_id: NodeId,
-    /// The member's start time and rejoin count when the intent was created. The intent no longer
-    /// applies once either value increases.
+    /// The member's start time and rejoin count at the time of its departure. If the member
+    /// restarts or rejoins, one of these values increases, and this `Intent` no longer applies.
     pub(crate) life: Life,
     /// Why the member leaves.
     pub(crate) kind: IntentKind,
@@ -51,7 +52,7 @@ impl Intent {
         }
     }
 
-    /// Whether this replaces another intent about the same member.
+    /// Returns whether this leave notice supersedes `other`. Both must be about the same member.
     pub(crate) fn is_newer(&self, other: &Self) -> bool {
         (self.life, self.kind) > (other.life, other.kind)
     }
@@ -117,7 +118,7 @@ pub(crate) fn check_size(says: &Announcement) -> Result<(), GossipError> {
     Ok(())
 }
 
-/// The largest size that an announcement can have when it is broadcast as [`News`].
+/// Returns the worst-case size of `says`, in bytes, when it is encoded as a [`News`] broadcast.
 fn record_bytes(says: &Announcement) -> usize {
     let news = News::Says {
         says: says.clone(),
@@ -164,8 +165,9 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
     }
 }
 
-/// Validates a received announcement. An address like `0.0.0.0` would make agents connect to
-/// themselves. The version string appears in tables and logs, so it must be short and printable.
+/// Returns whether a member's announced addresses and version string are acceptable. An address
+/// such as `0.0.0.0` is invalid, because agents that dialled it would connect to themselves. The
+/// version must be short and printable, because it appears in tables and logs.
 fn is_valid(says: &Announcement) -> bool {
     let build = says.build.as_bytes();
     let is_version = build.len() <= BUILD_BYTES_MAX && build.iter().all(u8::is_ascii_graphic);

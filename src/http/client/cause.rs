@@ -88,8 +88,8 @@ pub enum ClientError {
     },
 }
 
-/// Describes the root cause of `error`. Connection failures are worded as in Go, so that users can
-/// search for them. `socket` is the path of the agent's Unix socket, or `None` for TCP.
+/// Describes the root cause of `error`. Connection failures use Go's wording, so that users can
+/// search for the message. `socket` is the path of the agent's Unix socket, or `None` for TCP.
 pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String {
     let mut cause: &dyn Error = error;
     while let Some(inner) = cause.source() {

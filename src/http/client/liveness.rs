@@ -1,7 +1,8 @@
 //! Distinguishes a slow request from a hung agent.
 //!
-//! A short request timeout would not work. Leaves, joins and blocking queries can be slow, and the
-//! client does not know how long the agent waits for a leader (`rpc_hold_timeout`).
+//! A short request timeout would not work, because some requests are legitimately slow: joining,
+//! leaving and blocking queries. The agent may also wait for a leader, and the client does not know
+//! for how long (`rpc_hold_timeout`).
 //!
 //! Instead, while a request is pending, the client periodically sends a second, trivial request. If
 //! this probe times out, the agent is considered hung.
@@ -22,15 +23,15 @@ pub(super) struct Liveness {
 impl Liveness {
     /// The default timeouts.
     ///
-    /// An agent holds a request for up to 7 s while it waits for a leader, so most requests finish
-    /// before the first probe at 8 s. A probe gets 4 s, because an agent that is slower than that
-    /// is unusable.
+    /// The client first checks for a hung agent after 8 s. Most requests finish sooner, because an
+    /// agent waits at most 7 s for a leader by default. The check times out after 4 s; a slower
+    /// agent is unusable.
     pub(super) const DEFAULT: Self = Self {
         probe_interval: Duration::from_secs(8),
         probe_timeout: Duration::from_secs(4),
     };
 
-    /// The total time until an unresponsive agent is considered hung.
+    /// Returns how long the client takes to detect that the agent is hung.
     pub(super) const fn total(self) -> Duration {
         self.probe_interval.saturating_add(self.probe_timeout)
     }

@@ -1,4 +1,4 @@
-//! The HTTP client of the command line.
+//! The HTTP client that CLI commands use to talk to an agent.
 //!
 //! The client talks to one agent and sends one request at a time. Its error messages match those of
 //! the Consul CLI. It does not read environment variables.
@@ -39,8 +39,8 @@ const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// ([`ClientError::Silent`]).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The overall timeout of a request. A hung agent is detected much sooner, by liveness probes. The
-/// slowest request is a graceful leave, which takes up to 30 s.
+/// The overall timeout of a request. It must allow for the slowest request, a graceful leave, which
+/// takes up to 30 s. The client detects a hung agent much sooner by probing it separately.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A credential, such as an ACL token, that is sent with each request. `Debug` output redacts it.
@@ -171,7 +171,7 @@ impl Client {
             url: base.to_string(),
             why,
         };
-        // The operating system's CAs are read only for HTTPS.
+        // Load the operating system's CA certificates only if the address uses HTTPS.
         let tls = if base.scheme() == "https" {
             access.tls.config()?
         } else {
@@ -396,7 +396,7 @@ impl Client {
         })
     }
 
-    /// Checks that the agent still responds, by requesting `/`, which it can always serve
+    /// Requests `/` to check that the agent is not hung. A working agent always answers that path
     /// immediately. Completes on any response or connection error.
     async fn ping(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
@@ -452,7 +452,7 @@ impl Client {
     }
 }
 
-/// The path of a request, for tests of the encoding.
+/// Returns the URL path that the client would request. Tests use this to check percent-encoding.
 #[cfg(test)]
 pub(super) fn path_of(endpoint: &str, rest: &str) -> Result<String, ClientError> {
     let url = Client::new(None, None)?.url(endpoint, rest, &[])?;

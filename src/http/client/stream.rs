@@ -24,7 +24,8 @@ impl Download {
 }
 
 impl Client {
-    /// Sends a request without a timeout: PUT if there is an upload, otherwise GET.
+    /// Sends a request without a timeout, and streams the response. Uses PUT if there is a body to
+    /// upload, and GET otherwise.
     pub(crate) async fn stream(
         &self,
         endpoint: &str,

@@ -50,7 +50,7 @@ fn wrong(address: &str, why: &'static str) -> ClientError {
     }
 }
 
-/// Host and port, as Go's errors show them.
+/// Formats the host and port of `url` as they appear in Go's error messages.
 pub(super) fn host_and_port(url: &Url) -> String {
     let host = url.host_str().unwrap_or_default();
     let port = url.port_or_known_default();

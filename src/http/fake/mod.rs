@@ -39,7 +39,8 @@ pub(crate) struct FakeNode {
     pub(crate) leader: Mutex<Option<SocketAddr>>,
     /// The reads that were requested.
     pub(crate) reads: Mutex<Vec<Read>>,
-    /// The commands, joins, leaves and force-leaves that were requested.
+    /// A log of the operations requested from this fake agent: write commands, joins, leaves and
+    /// force-leaves.
     pub(crate) calls: Mutex<Vec<String>>,
     /// Notified when a blocking read starts to wait.
     pub(crate) waits: Notify,
@@ -60,7 +61,7 @@ pub(crate) struct FakeNode {
     pub(crate) http: HttpConfig,
     /// Whether write commands are applied to `state`, so that later reads see them.
     writes_count: AtomicBool,
-    /// The index of the latest write, and the state.
+    /// The fake's state machine, paired with the index of the latest write to it.
     state: watch::Sender<(u64, State)>,
 }
 
@@ -184,7 +185,7 @@ impl FakeNode {
     }
 }
 
-/// A state with one node and autopilot's settings.
+/// Builds the fake agent's initial state, which holds one node and the autopilot settings.
 fn state() -> State {
     let node = |meta: &[(&str, &str)]| {
         let meta = meta.iter();
@@ -380,7 +381,8 @@ impl Node for FakeNode {
         let mut reports = self.reports.subscribe();
         self.waits.notify_one();
         async move {
-            // This cannot fail, because the agent, which owns the sender, outlives every request.
+            // `changed` fails only if the sender is dropped. The fake agent owns the sender and
+            // outlives every request.
             drop(reports.changed().await);
         }
         .boxed()

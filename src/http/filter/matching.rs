@@ -5,8 +5,8 @@ use serde_json::Value;
 use super::{Expression, FilterError, Match, Test};
 use crate::types::parse_switch;
 
-/// The fields that are left out of a service's JSON when they are empty. Filtering on a missing
-/// field is normally an error, but these fields evaluate to null.
+/// Fields that a service's JSON omits when they are empty. A filter treats these fields as null if
+/// they are absent. Other unknown fields normally cause an error.
 const OMITTED: [&str; 9] = [
     "DestinationServiceName",
     "Native",
@@ -23,8 +23,8 @@ impl Expression {
     pub(super) fn matches(&self, object: &Value) -> Result<bool, FilterError> {
         match self {
             Self::All(parts) => {
-                // Don't short-circuit, so that an invalid selector in any operand is always an
-                // error.
+                // Evaluate every operand instead of short-circuiting, so that an invalid field name
+                // is always reported.
                 let results: Result<Vec<bool>, _> =
                     parts.iter().map(|p| p.matches(object)).collect();
                 Ok(results?.into_iter().all(|is_match| is_match))
@@ -47,8 +47,8 @@ impl Match {
         let Some(name) = self.selector.get(depth) else {
             return Ok(self.test_value(value)? != self.is_negated);
         };
-        // Precompute the result for a map key that does not exist. Only `is empty` matches a
-        // missing key. Negation inverts the result, so `!=` matches too.
+        // `missing` is the result if the filter names a map key that does not exist. A missing key
+        // passes `is empty` and fails every other test. Negation flips the result, so `!=` passes.
         let missing = Ok(matches!(self.test, Test::IsEmpty) != self.is_negated);
         match (value, value.get(name)) {
             (_, Some(inner)) => self.matches(inner, depth + 1),

@@ -1,4 +1,4 @@
-//! Parses an expression. The order of precedence is `not`, `and`, `or`.
+//! Parses a `?filter` expression. `not` binds tightest, then `and`, then `or`.
 
 use std::iter::Peekable;
 use std::vec::IntoIter;
@@ -88,7 +88,8 @@ impl Parser {
             } else if self.take_keyword("matches") {
                 Test::Matches(self.pattern()?)
             } else {
-                // In `value in Field`, the first token was the value and the selector comes last.
+                // The expression has the form `value in Field`. The value has been read; the field
+                // comes next.
                 self.expect_keyword("in")?;
                 let field = self.tokens.next();
                 selector = self.selector(field)?;

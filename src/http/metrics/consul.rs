@@ -20,7 +20,7 @@ const FROM_INFO: &[(&str, &str, &str)] = &[
     ("server.isLeader", "consul", "leader"),
 ];
 
-/// The gauges for which this agent has values.
+/// Builds the Consul-compatible gauges. A gauge is omitted if this agent has no value for it.
 pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
     let datacenter = own.says.datacenter.as_str();
     let from_info = FROM_INFO.iter().filter_map(|(name, group, key)| {

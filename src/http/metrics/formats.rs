@@ -1,4 +1,4 @@
-//! Writes metrics as Consul's JSON, as Prometheus' text, and as lines for statsd.
+//! Formats metrics in three ways: as Consul's JSON, as Prometheus text, and as statsd lines.
 
 use std::fmt::Write as _;
 

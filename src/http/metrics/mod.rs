@@ -82,8 +82,8 @@ impl Gauge {
         self
     }
 
-    /// The gauge name with the host name in it, unless `disable_hostname` is set. Some metrics
-    /// sinks have no other way to tell which machine sent a value.
+    /// Returns the gauge's name with the host name inserted, because some metrics sinks cannot
+    /// otherwise tell which machine sent a value. With `disable_hostname`, returns the plain name.
     fn host_name(&self) -> &str {
         self.with_host.as_deref().unwrap_or(&self.name)
     }

@@ -56,7 +56,8 @@ pub(super) struct Page {
     /// `data-` attributes that depend on the request are inserted between them.
     head: String,
     tail: String,
-    /// HTML attributes that are the same for every request: label and datacenter.
+    /// The `data-` attributes that give the page its datacenter name and configured label. They are
+    /// the same for every request.
     about: String,
     policy: HeaderValue,
 }
@@ -136,8 +137,8 @@ impl Page {
         let depth = path.matches('/').count();
         let up = |levels: usize| "../".repeat(levels);
         let own = self.path.matches('/').count();
-        // Start with `./`, because an empty URL would refer to the document instead of its
-        // directory.
+        // `up(0)` is empty, and an empty relative URL refers to the current document. The `./`
+        // prefix makes the URL refer to the document's directory instead.
         let page = format!("./{}", up(depth.saturating_sub(own)));
         let root = format!("./{}", up(depth.saturating_sub(1)));
         let places = format!(" data-page=\"{page}\" data-root=\"{root}\"{}", self.about);

@@ -74,8 +74,8 @@ pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> Ha
     update_ttl(&context, &id, status, &output).await
 }
 
-/// Sets the status of a TTL check. Some updates, such as a change of status, are written to the
-/// catalogue immediately. In that case, the reply waits for the write.
+/// Sets the status of a TTL check. If the update must reach the cluster's catalogue immediately, as
+/// a change of status must, the reply waits for that write.
 async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
     if services.update_ttl(id, status, text).await? {

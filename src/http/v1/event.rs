@@ -93,8 +93,9 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
 
 /// Lists the recent events whose filters match this agent, oldest first.
 ///
-/// `X-Consul-Index` is not a raft index here. Consul's clients expect it to be derived from the id
-/// of the newest event. A blocking query returns as soon as that value differs from `?index`.
+/// Here, `X-Consul-Index` is derived from the id of the newest event, as Consul's clients expect.
+/// It is not a raft index. A blocking query returns as soon as the header's value would differ from
+/// `?index`.
 pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
     let asked = request.params.read(Query::Events, request.random)?;
     let known = asked.min_index;

@@ -1,4 +1,4 @@
-//! `/v1/health/`: checks, and instances of services with their health.
+//! Serves `/v1/health/`, which reports the status of health checks and service instances.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> Hand
     checks(context, request, of, "node name").await
 }
 
-/// The checks of all instances of a service.
+/// Lists the health checks of all instances of the service named in the URL path.
 pub(in crate::http) async fn service_checks(
     context: Context,
     request: ApiRequest,

@@ -1,4 +1,5 @@
-//! `/v1/internal/ui/`: endpoints that each return all the data for one page of Consul's web UI.
+//! Serves `/v1/internal/ui/`. Each endpoint returns all the data that one page of Consul's web UI
+//! needs.
 
 use serde::Serialize;
 
@@ -10,7 +11,7 @@ use crate::http::request::ApiRequest;
 use crate::state::{Answer, Query, ServiceSummary};
 use crate::types::Health;
 
-/// A service with the state of its instances.
+/// A summary of one service for the web UI, including how many of its instances are healthy.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct SummaryJson {

@@ -1,4 +1,4 @@
-//! `/v1/operator/keyring`: lists, installs, uses and removes gossip keys on all members.
+//! Serves `/v1/operator/keyring`, which manages the gossip encryption keys of all members.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ use crate::http::endpoint::Context;
 use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 
-/// A summary of the gossip keys in the LAN or WAN pool. The maps count, for each base64-encoded
-/// key, how many members have it.
+/// The gossip encryption keys in use in a LAN or WAN gossip pool. `keys` and `primary_keys` map
+/// each base64-encoded key to a count of members.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct KeyringJson {
@@ -90,8 +90,8 @@ async fn operate(context: &Context, change: Option<KeyChange>) -> Result<Vec<Mem
 
 /// Counts how many members have each gossip key.
 ///
-/// Consul's clients also expect a WAN pool, which Quorate does not have. With `wan`, this imitates
-/// that pool by counting only the servers.
+/// Consul reports keys separately for its LAN and WAN gossip pools, and its clients expect both.
+/// Quorate has no WAN pool. If `wan` is set, this imitates that pool by counting only the servers.
 fn pool(members: &[MemberKeys], wan: bool) -> KeyringJson {
     let datacenter = members.first().map(|it| it.member.datacenter.to_string());
     let mut pool = KeyringJson {

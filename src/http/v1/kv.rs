@@ -63,8 +63,8 @@ fn query_of(request: &ApiRequest) -> Result<Query, Refusal> {
     Ok(Query::Key { key })
 }
 
-/// Builds the response to a GET request. An empty result is a 404 without a body, except that
-/// `?keys` on the root returns an empty list, as in Consul.
+/// Builds the response to a KV read. If no key matches, the response is an empty 404. As in Consul,
+/// `/v1/kv/?keys` is an exception and returns an empty list.
 fn answer(
     mut found: Found,
     consistency: Consistency,

@@ -76,7 +76,7 @@ fn threads() -> io::Result<BTreeMap<std::ffi::OsString, Sample>> {
     let threads = fs::read_dir("/proc/self/task")?
         .flatten()
         .filter_map(|task| {
-            // The thread may have exited in the meantime.
+            // Skip a thread that has exited since the directory was listed.
             let stat = fs::read_to_string(task.path().join("stat")).ok()?;
             let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
             // User and system time, in hundredths of a second: see proc_pid_stat(5).
@@ -121,7 +121,8 @@ fn encode(kind: &str, unit: &str, samples: &Samples) -> Vec<u8> {
     for text in ["", kind, unit] {
         profile.extend(nested(STRING, text.as_bytes()));
     }
-    // A name's index in the string table doubles as its function id and location id.
+    // pprof needs a function id and a location id for each sample. Use the string table index of
+    // the sample's name for both.
     for (id, (name, value)) in (3..).zip(samples) {
         let location = [number(1, id), nested(LINE, &number(1, id))].concat();
         profile.extend(nested(STRING, name.as_bytes()));

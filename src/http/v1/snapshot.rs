@@ -19,12 +19,12 @@ use crate::http::reply::{HandlerResult, Refusal, Reply};
 use crate::http::request::ApiRequest;
 use crate::state::{Answer, Command, RestoreStep};
 
-/// Number of snapshot bytes per raft log entry during a restore. This equals the default size limit
-/// of a KV value, and is small enough not to delay heartbeats.
+/// A restore writes the snapshot to the raft log in chunks of this many bytes. A chunk is small
+/// enough not to delay heartbeats. Its size equals the default limit for a KV value.
 const CHUNK_BYTES: usize = 512 * 1024;
 
-/// Maximum pause in a snapshot upload. There is no limit on the total time, because snapshots can
-/// be large.
+/// How long a snapshot upload may go without sending data. The total upload time is unlimited,
+/// because snapshots can be large.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// GET saves, PUT restores.
@@ -99,7 +99,7 @@ async fn replicate(context: &Context, mut export: Bytes) -> Result<(), Refusal> 
     while !export.is_empty() {
         let chunk = export.split_to(CHUNK_BYTES.min(export.len()));
         if let Err(refusal) = step(RestoreStep::Chunk(chunk)).await {
-            // If the abort fails too, the next restore discards the chunks written so far.
+            // Ignore a failure to abort, because the next restore discards any leftover chunks.
             drop(step(RestoreStep::Abort).await);
             return Err(refusal.with_prefix("nothing was restored"));
         }

@@ -33,7 +33,8 @@ pub(in crate::http) async fn ready(context: Context, _request: ApiRequest) -> Ha
     Ok(probe(&context, Report::is_ready))
 }
 
-/// Whether the agent is in a cluster, with or without a leader.
+/// Responds with 200 if the agent belongs to a cluster, and with 503 otherwise. The cluster does
+/// not need to have a leader.
 pub(in crate::http) async fn formed(context: Context, _request: ApiRequest) -> HandlerResult {
     Ok(probe(&context, |report| report.is_formed))
 }

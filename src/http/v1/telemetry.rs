@@ -1,4 +1,4 @@
-//! `/v1/agent/metrics` and `/v1/agent/monitor`: what the agent measures and logs.
+//! Serves the agent's metrics (`/v1/agent/metrics`) and its live log (`/v1/agent/monitor`).
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -15,7 +15,7 @@ use crate::http::shape::LockedKvJson;
 use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
 use crate::types::{Loose, Service};
 
-/// Maximum number of operations in a transaction, as in Consul.
+/// Maximum number of operations in one transaction. Consul has the same limit.
 const OPS_MAX: usize = 128;
 
 /// Carries out the operations in the body.
@@ -23,8 +23,8 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
     let params = request.params.clone();
     let datacenter = context.own.datacenter.clone();
     let config = &context.rules.config;
-    // As in Consul, raising the size limit of a single value also raises the limit of a
-    // transaction.
+    // As in Consul, the size limit for a transaction is never lower than the limit for a single KV
+    // value.
     let limit = BodyLimit {
         max: config.max_txn_bytes.max(config.max_value_bytes),
         setting: "txn_max_req_len",
@@ -125,7 +125,7 @@ fn operation(op: Value, datacenter: &str) -> Result<TxnOp, Refusal> {
         let service = if matches!(verb, TxnVerb::Set | TxnVerb::Cas) {
             service_of(body)?
         } else {
-            // The id is enough to read or delete a service.
+            // Read and delete operations need only the service's id.
             Service {
                 id: body.text("ID")?,
                 ..Service::default()

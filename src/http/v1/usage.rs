@@ -27,7 +27,8 @@ struct UsageJson {
     services: usize,
     service_instances: usize,
     connect_service_instances: BTreeMap<&'static str, usize>,
-    /// Instances that are neither servers of the cluster nor parts of a service mesh.
+    /// The number of service instances, not counting the cluster's own servers or service mesh
+    /// components.
     billable_service_instances: usize,
 }
 

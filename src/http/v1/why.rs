@@ -12,8 +12,9 @@ use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
 
 /// The interval at which a blocking request rereads the agent's readiness report.
 ///
-/// The agent's main loop normally announces changes, but it cannot announce that it is hung.
-/// Polling covers that case. The loop counts as hung after this same duration.
+/// The agent's main loop normally wakes the request when the report changes. A hung loop cannot do
+/// that, so the request also polls. The interval equals the time after which the loop counts as
+/// hung.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,

@@ -36,7 +36,7 @@ const MODE_WRONG_KEY: u8 = 2;
 const MODE_UNENCRYPTED: u8 = 3;
 const MODE_NO_KEY: u8 = 4;
 
-/// Why the receiver's key settings do not let it accept a message.
+/// How a message's encryption fails to match the receiver's gossip keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Mismatch {
     #[error("the message is encrypted with a key that this agent does not have")]
@@ -47,7 +47,7 @@ pub(crate) enum Mismatch {
     NoKey,
 }
 
-/// Which side of an exchange wrote the bytes.
+/// Which end of a TCP connection sent a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     /// The agent that opened the connection.
@@ -81,8 +81,8 @@ pub(crate) enum StreamError {
     /// The received message's encryption does not match this agent's keys.
     #[error(transparent)]
     Unreadable(Mismatch),
-    /// The remote agent replied that this agent's encryption does not match the remote agent's
-    /// keys.
+    /// The remote agent rejected the message, because the two agents' encryption keys or settings
+    /// do not match.
     #[error("the other agent cannot decrypt the message")]
     Rejected(Mismatch),
     /// The operating system failed to provide random bytes for a nonce.
