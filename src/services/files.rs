@@ -86,7 +86,8 @@ impl FileChange {
     }
 }
 
-/// The file name for an id: its SHA-256 in hexadecimal, since an id may contain any character.
+/// Returns the name of the file that stores the service or check `id`. An id may contain characters
+/// that are invalid in file names, so the name is the id's SHA-256 hash in hexadecimal.
 pub(super) fn name_of(id: &str) -> String {
     let sum = digest(&SHA256, id.as_bytes());
     let hex = sum.as_ref().iter().map(|byte| format!("{byte:02x}"));

@@ -56,8 +56,8 @@ struct Shared {
     table: Mutex<Table>,
     keeper: Arc<dyn Keeper>,
     connector: ArcSwap<run::Connector>,
-    /// Serialises registrations and deregistrations, so that they reach the disk and `table` in the
-    /// same order.
+    /// Held during each registration or deregistration, so that these changes reach the disk and
+    /// `table` in the same order.
     persist_lock: tokio::sync::Mutex<()>,
     /// Notified of every change.
     changes: watch::Sender<()>,
@@ -65,8 +65,8 @@ struct Shared {
     checks_changed: watch::Sender<()>,
     /// Wakes the timer task when the next deadline, such as a TTL expiry, moves to an earlier time.
     deadline_changed: Notify,
-    /// Counts requests to write pending changes to the catalogue. [`Services::synced`] increments
-    /// it to wake the sync task.
+    /// Counts requests to write local changes to the catalogue. [`Services::synced`] increments the
+    /// count to wake the background task that does the writing.
     sync_requests: watch::Sender<u64>,
     /// Incremented to make the sync task compare all local services and checks with the catalogue.
     compare_requests: watch::Sender<u64>,
@@ -99,7 +99,7 @@ pub struct Counts {
 }
 
 impl Services {
-    /// An empty set of services for a node.
+    /// Creates the registry of local services and checks for `node`. It starts out empty.
     pub fn new(rules: Rules, node: NodeInfo, keeper: Arc<dyn Keeper>) -> Self {
         Self(Arc::new(Shared {
             table: Mutex::new(Table::new(rules, node)),

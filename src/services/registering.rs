@@ -14,7 +14,8 @@ use crate::types::{Check, Health};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// A service in maintenance mode gets a check whose id is this prefix followed by the service's id.
+/// The id prefix of the check that marks a service as being in maintenance. For service `web`, the
+/// check id is `_service_maintenance:web`.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// Why an operation on a service or check failed. Messages match Consul's.

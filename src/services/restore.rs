@@ -51,9 +51,9 @@ impl Services {
             }
             for check in of_services.into_iter().chain(checks) {
                 if !old_checks.remove(&check.id) {
-                    // The configuration overrides any API registration of this check, so delete the
-                    // registration's file. Keep the file with the check's TTL state, because
-                    // `restore` reads it later.
+                    // This check may also have been registered over the API. The configuration
+                    // takes precedence, so delete the definition that the API saved. Keep the saved
+                    // TTL state, which `restore` reads later.
                     let [definition, _state] = FileChange::no_check(&check.id);
                     overridden.push(definition);
                 }
@@ -72,9 +72,8 @@ impl Services {
                 table.remove_service(id, at);
             }
         });
-        // Delete the files of API registrations that the configuration overrides. If that fails,
-        // `persist` logs the error. A leftover file is harmless, because the configuration
-        // overrides it again at the next start.
+        // Delete the saved API registrations that configuration files now override. A failure is
+        // harmless, because they are overridden again at the next start. `persist` logs the error.
         drop(self.persist(overridden).await);
     }
 
@@ -101,8 +100,8 @@ impl Services {
         valid.collect()
     }
 
-    /// Restores what was registered over the API before the restart. A definition from a
-    /// configuration file takes precedence.
+    /// Reloads the services and checks that were registered over the API before the agent
+    /// restarted. If a configuration file defines the same id, the file takes precedence.
     pub async fn restore(&self) {
         let _in_order = self.0.persist_lock.lock().await;
         let mut outdated = Vec::new();
@@ -129,8 +128,8 @@ impl Services {
                     .get(&id)
                     .is_some_and(|row| row.expires.is_some());
                 if has_ttl && let Some((status, output)) = self.last_ttl_state(&id, &states) {
-                    // Restore the last state but let the TTL start afresh, as in Consul: no client
-                    // could renew the check while the agent was down.
+                    // Restore the check's last status, and restart its TTL from now, as Consul
+                    // does. Clients had no way to renew the check while the agent was down.
                     table.set_state(&id, status, &output, at);
                 } else if let Some(row) = table.checks.get_mut(&id) {
                     let definition = row.definition.as_ref();

@@ -21,20 +21,20 @@ use crate::state::{Applied, Command, NodeInfo, NodeItems};
 /// catalogue. Random jitter can make the actual wait up to twice as long.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
-/// In clusters with more agents than this, each agent compares its services with the catalogue less
-/// frequently, as in Consul.
+/// Each agent periodically compares its services with the catalogue. In clusters with more agents
+/// than this, the interval between comparisons grows, as in Consul.
 const SCALE_THRESHOLD: usize = 128;
 
-/// Backoff after a failed sync with the catalogue. It is short because a server already waits for
-/// some time before it fails a request.
+/// How long to wait before retrying a failed sync with the catalogue. A short delay is enough:
+/// servers wait a while before they fail a request, which already spaces out the retries.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Backoff after the catalogue rejected a write. It is long because a retry can only succeed after
 /// the catalogue changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
-/// A node's catalogue entry, preceded by the raft index to pass to the next blocking query. The
-/// entry is `None` if the node is not registered.
+/// The result of reading a node from the catalogue, as `(raft index, node)`. The node is `None` if
+/// it is not registered. Pass the index to a blocking query to wait for the next change.
 type IndexedNode = (u64, Option<NodeItems>);
 
 /// Access to the catalogue on the servers.
@@ -59,15 +59,15 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
 
-    /// Registers the node without its services if some server still runs release 0.1. That release
-    /// cannot store services, and needs the old registration command.
+    /// Supports clusters in which a server still runs Quorate 0.1, which cannot store services. In
+    /// such a cluster, registers only this agent's node, using the command that 0.1 understands.
     ///
     /// Returns `true` if this fallback was used. Otherwise does nothing and returns `false`.
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
-/// Tells [`Services::synced`] when the background task has finished the catalogue write that it
-/// requested.
+/// The progress of the background task that writes local changes to the catalogue.
+/// [`Services::synced`] watches this value to learn when its changes have been written.
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     /// The sequence number of the latest completed sync request, whether or not it succeeded.
@@ -77,24 +77,25 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The progress to report while the sync task isn't running. Every sync request counts as
-    /// completed, so no caller blocks.
+    /// The value used while no task is syncing with the catalogue. It marks every sync request as
+    /// completed, so that callers do not block.
     pub(super) const IDLE: Self = Self {
         completed: u64::MAX,
         outcome: Ok(()),
     };
 }
 
-/// State that the sync task keeps between rounds.
+/// State that is carried from one catalogue sync to the next.
 #[derive(Debug, Default)]
 struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
     last_error: Option<String>,
-    /// The error message for a write that the catalogue refused in the latest sync. It is kept so
-    /// that the same error is not logged again.
+    /// The error from the latest sync, if the catalogue rejected a write. It is remembered to avoid
+    /// logging the same error twice.
     refused: Option<String>,
-    /// Whether some server runs a release that cannot store services.
+    /// Whether syncing is on hold because a server runs an old Quorate release that cannot store
+    /// services.
     waits_for_upgrade: bool,
 }
 
@@ -125,8 +126,8 @@ impl Services {
         }
     }
 
-    /// Asks the sync task to compare all local services and checks with the catalogue soon. Call
-    /// this when the servers or this node's own data change.
+    /// Schedules a comparison of all local services and checks with the catalogue. Call this after
+    /// a change to the cluster's servers or to this node's own data.
     pub fn look_again(&self) {
         self.0.compare_requests.send_modify(|compare_requests| {
             *compare_requests = compare_requests.saturating_add(1);
@@ -173,15 +174,16 @@ impl Services {
             tokio::select! {
                 Ok(()) = sync_requests.changed() => {}
                 () = has_work => {}
-                // `changed` marks the request as seen. Undo that, so the next iteration acts on it.
+                // Awaiting `changed` marks the channel's value as seen. Mark it as unseen again, so
+                // that the next loop iteration runs the requested comparison.
                 Ok(()) = compare_requests.changed() => compare_requests.mark_changed(),
                 () = sleep_until(compare_at) => {}
             }
         }
     }
 
-    /// Answers each request for a catalogue sync with an immediate error. This keeps callers from
-    /// blocking while the agent knows no servers. Never returns.
+    /// Fails every request to sync with the catalogue immediately. This runs while the agent knows
+    /// no servers, so that callers do not block. Never returns.
     async fn fail_requests(&self) {
         let mut sync_requests = self.0.sync_requests.subscribe();
         loop {
@@ -261,9 +263,9 @@ impl Services {
             if let Applied::Refused(why) = applied {
                 if one_at_a_time {
                     refused = Some(format!("{}: {why}", named(&batch)));
-                    // Pretend that the refused batch was written, so that it does not block later
-                    // batches. The next full comparison with the catalogue finds the difference
-                    // again and causes a retry.
+                    // The catalogue rejected this batch. Mark it as written anyway, so that it does
+                    // not block later batches. It is retried after the next periodic comparison of
+                    // local state with the catalogue.
                     self.change(|table, _| table.refused.clone_from(&refused));
                     self.change(|table, _| table.confirm(&batch.marks));
                 }

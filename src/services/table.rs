@@ -20,7 +20,7 @@ pub struct Rules {
     /// How long to defer the catalogue write when a check's output changes but its state doesn't.
     /// Zero writes immediately.
     pub output_defer: Duration,
-    /// Maximum number of bytes that are kept of a check's output.
+    /// Maximum number of bytes of output to store per check.
     pub output_max: usize,
     /// Whether output is kept at all.
     pub keeps_output: bool,
@@ -73,10 +73,11 @@ pub(super) struct CheckRow {
     pub(super) definition: Option<Arc<CheckDefinition>>,
     pub(super) origin: Origin,
     pub(super) sync: SyncStatus,
-    /// The version of the check's definition. Results from earlier versions are ignored.
+    /// The version of the check's definition. If the check is redefined while it runs, the result
+    /// of that run carries the old version and is ignored.
     pub(super) run: u64,
     pub(super) counter: Counter,
-    /// Whether the check has yet to produce a result after being restored at agent startup.
+    /// True if the check was restored when the agent started, and has not produced a result since.
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,
@@ -104,8 +105,8 @@ pub(super) struct Table {
     pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) checks_version: u64,
-    /// The last write that the catalogue rejected, and why. Cleared at each full comparison with
-    /// the catalogue.
+    /// Describes the last write that the catalogue rejected. It is cleared whenever the agent
+    /// compares all of its services and checks with the catalogue.
     pub(super) refused: Option<String>,
     last: u64,
 }
@@ -245,7 +246,8 @@ impl Table {
         own.map(|(id, _)| id.clone()).collect()
     }
 
-    /// Stores a check's result. Returns whether the catalogue must be updated immediately.
+    /// Stores a check's result locally. Returns whether the result must be sent to the servers'
+    /// catalogue immediately.
     pub(super) fn update(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
         let needs_sync = self.set_state(id, status, output, at);
         if needs_sync {
@@ -272,8 +274,8 @@ impl Table {
             self.wake_at(deregister_at);
             return false;
         }
-        // Do not defer the catalogue write for a check's first output, since that output explains
-        // the state of a new check.
+        // When only a check's output changes, the catalogue write is normally delayed. The first
+        // output is written immediately, because it explains the new check's status.
         let is_first = row.check.output.is_empty();
         let needs_sync = is_new_status || is_first || rules.output_defer.is_zero();
         let check = Arc::make_mut(&mut row.check);
@@ -292,7 +294,8 @@ impl Table {
         needs_sync
     }
 
-    /// Schedules a wake-up for `at`, unless an earlier one is already scheduled.
+    /// Ensures that timers, such as TTL expiries, are next processed no later than `at`. Does
+    /// nothing if `at` is `None`.
     pub(super) fn wake_at(&mut self, at: Option<Instant>) {
         self.next_deadline = self.next_deadline.into_iter().chain(at).min();
     }

@@ -84,10 +84,10 @@ pub(crate) fn idle(name: &str) -> Services {
     Services::new(RULES, node(name), Arc::new(MemoryKeeper::default()))
 }
 
-/// The catalogue of a cluster with one server.
+/// An in-memory catalogue for tests. It stands in for a cluster with one server.
 #[derive(Debug)]
 pub(super) struct FakeCatalogue {
-    /// The index of the latest write, and the state.
+    /// The replicated state, paired with the raft index of its latest write.
     pub(super) state: watch::Sender<(u64, State)>,
     /// The error that every request fails with, if set.
     pub(super) failure: Mutex<Option<String>>,

@@ -21,7 +21,7 @@ use crate::types::{Check, Health, Locality, Service};
 /// Services and checks by node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Catalog {
-    /// Maps each lower-case node name to its spelling at registration.
+    /// Maps each lower-case node name to the name as it was registered, such as `web-1` to `Web-1`.
     #[serde(with = "super::map")]
     names: OrdMap<Key, Key>,
     #[serde(with = "super::map")]
@@ -43,7 +43,7 @@ pub(super) struct Catalog {
     by_node: ChangeIndexes,
 }
 
-/// Node attributes that [`NodeRecord`](super::NodeRecord) has no fields for.
+/// Extra attributes of a node, stored separately from its [`NodeRecord`](super::NodeRecord).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
     /// The node's host name, if it was registered with one instead of an IP address.

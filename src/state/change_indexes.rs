@@ -1,4 +1,4 @@
-//! The raft index at which each named service or node last changed.
+//! Tracks the raft index at which each service or node last changed.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};

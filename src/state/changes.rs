@@ -37,7 +37,7 @@ pub(crate) enum Topic {
 pub(crate) enum Interest {
     /// A change of one of these topics.
     Topics(Vec<Topic>),
-    /// A change of any key that begins with this prefix.
+    /// Watches every key that begins with this prefix.
     Below(String),
 }
 
@@ -46,8 +46,8 @@ pub(crate) enum Interest {
 pub(crate) struct Changes {
     /// The parts of the state that changed, unordered and possibly with duplicates.
     pub(crate) topics: Vec<Topic>,
-    /// The keys that were unlocked because the lock holder's session ended. Each key cannot be
-    /// locked again for the given duration.
+    /// The keys that were unlocked because their session ended. Each key is paired with its lock
+    /// delay, during which no session may lock it again.
     pub(crate) lock_delays: Vec<(Key, Duration)>,
     /// Whether the whole state was replaced.
     pub(crate) is_restored: bool,

@@ -60,8 +60,8 @@ pub enum Command {
         /// are stored yet.
         cas: Option<u64>,
     },
-    /// Writes nodes with their services and checks. Each registration is atomic. If any are
-    /// refused, the result is the first refusal.
+    /// Registers nodes with their services and checks. Each registration succeeds or fails as a
+    /// whole. If several fail, only the first error is returned.
     Register(Vec<Registration>),
     /// Removes a node, or one of its services or checks, from the catalogue.
     Deregister(Deregistration),
@@ -90,7 +90,7 @@ pub enum Command {
     FireEvent(UserEvent),
     /// One step of restoring the state from a backup. A restore spans several log entries.
     Restore {
-        /// A random number that all entries of one restore share.
+        /// A random id that ties together the log entries of one restore.
         id: u64,
         /// What this entry does.
         step: RestoreStep,
@@ -142,7 +142,7 @@ pub struct Registration {
     pub checks: Vec<Check>,
 }
 
-/// A node of the catalogue, which need not run an agent.
+/// A node in the catalogue. It may be an external machine that runs no agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// The node's id, if it has one.
@@ -184,7 +184,7 @@ pub struct NodeRecord {
     pub address: IpAddr,
     /// The datacenter.
     pub datacenter: String,
-    /// The operator's node metadata, and the agent's version.
+    /// Node metadata. It holds the pairs that the operator configured, plus the agent's version.
     pub meta: Vec<(String, String)>,
 }
 

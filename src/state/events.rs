@@ -1,5 +1,5 @@
-//! User events: short messages to all agents. The most recent are stored so that agents can fetch
-//! them.
+//! User events, which are short messages that a user broadcasts to all agents. The servers store
+//! the most recent events, and agents fetch them from there.
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -21,11 +21,13 @@ pub struct UserEvent {
     pub name: String,
     /// The user's payload.
     pub payload: Bytes,
-    /// Restricts the event to nodes whose name matches.
+    /// A regular expression. The event is delivered only to nodes with a matching name.
     pub node_filter: String,
-    /// Restricts the event to nodes that run a service whose name matches.
+    /// A regular expression. The event is delivered only to nodes that run a service with a
+    /// matching name.
     pub service_filter: String,
-    /// Further restricts `service_filter` to services with a matching tag.
+    /// A regular expression. If set, a service that matches `service_filter` must also have a tag
+    /// that matches this expression.
     pub tag_filter: String,
 }
 

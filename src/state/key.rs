@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// A string that is cheap to clone. The state uses copy-on-write maps, where writing one key also
-/// clones the neighbouring keys.
+/// A reference-counted string for use as a map key. Cloning must be cheap, because a write to a
+/// copy-on-write map also clones the neighbouring keys.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Key(Arc<str>);

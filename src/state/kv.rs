@@ -136,8 +136,8 @@ impl Kv {
 
     /// Returns the raft index of the last write or delete under `prefix`.
     ///
-    /// Falls back to the index of the last change to any key in two cases: `prefix` is empty, or
-    /// there are no keys and no recorded deletes under it.
+    /// If `prefix` is empty, returns the index of the last change to any key. The same applies if
+    /// nothing is recorded under `prefix`: neither a key nor a delete.
     pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
         if prefix.is_empty() {
             return self.index;
@@ -160,16 +160,17 @@ impl Kv {
         from_there.take_while(move |row| row.key_bytes().starts_with(prefix))
     }
 
-    /// Prunes tombstones with a custom limit, so that tests need not delete [`TOMBSTONES_MAX`]
-    /// keys.
+    /// Prunes the records of deleted keys if there are more than `limit`. This lets tests trigger
+    /// pruning without deleting [`TOMBSTONES_MAX`] keys.
     #[cfg(test)]
     pub(super) fn prune(&mut self, limit: usize) {
         self.tombstones.prune(limit);
     }
 }
 
-/// Truncates `name` after the first separator at or beyond byte `from`. Returns the whole name if
-/// there is no such separator.
+/// Truncates `name` just after the first separator, starting the search at byte `from`. For
+/// example, `cut("a/b/c", 2, Some("/"))` returns `a/b/`. If no separator is found, returns the
+/// whole name.
 fn cut<'a>(name: &'a str, from: usize, separator: Option<&str>) -> &'a str {
     let end = separator.and_then(|separator| {
         let at = name.get(from..)?.find(separator)?;

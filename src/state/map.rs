@@ -1,4 +1,4 @@
-//! How a persistent map is written to a snapshot and read back.
+//! Serializes and deserializes the `OrdMap`s in a snapshot.
 //!
 //! The `imbl` crate's deserializer trusts the length in its input, and allocates for that many
 //! entries up front. That is risky, because a snapshot may come from another machine. This module
@@ -11,7 +11,7 @@ use imbl::OrdMap;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Writes the entries in order, as imbl does.
+/// Serializes the map in key order, using the `imbl` crate's own implementation.
 pub(super) fn serialize<S, K, V>(map: &OrdMap<K, V>, serializer: S) -> Result<S::Ok, S::Error>
 where
     S: Serializer,

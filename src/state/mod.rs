@@ -192,8 +192,9 @@ impl State {
 
     /// Attaches the services, sessions and other tables to a deserialized `State`.
     ///
-    /// Snapshots store these tables in a separate section, because Quorate's first release does not
-    /// know them. That release can still read a snapshot as long as the tables are unused.
+    /// Snapshots store these tables in a separate section, because they were added after Quorate's
+    /// first release. As long as the tables are unused, the first release can still read the
+    /// snapshot.
     #[must_use]
     pub fn with_tables(self, tables: Tables) -> Self {
         Self { tables, ..self }
@@ -214,8 +215,8 @@ impl State {
 
     /// Attaches the list of removed servers to a deserialized `State`.
     ///
-    /// Snapshots store the list in a separate section. While the list is empty, they keep the
-    /// format they had before the list was introduced.
+    /// Snapshots store the list in a separate section. An empty list does not change the snapshot
+    /// format from that of older releases.
     #[must_use]
     pub fn with_removals(self, removals: Removals) -> Self {
         Self { removals, ..self }
@@ -228,15 +229,15 @@ impl State {
 
     /// Attaches the autopilot settings to a deserialized `State`.
     ///
-    /// Snapshots store the settings in a separate section. While there are no settings, snapshots
-    /// keep the format they had before that section was introduced.
+    /// Snapshots store the settings in a separate section. This lets snapshots keep an older format
+    /// until the settings, or other newer data, are first written.
     #[must_use]
     pub fn with_autopilot(self, autopilot: Autopilot) -> Self {
         Self { autopilot, ..self }
     }
 
-    /// Runs a query. Returns the raft index that blocking queries use to detect changes, followed
-    /// by the answer.
+    /// Runs a query and returns `(index, answer)`. The raft index acts as the answer's version, so
+    /// blocking queries can use it to detect changes.
     pub fn query(&self, query: &Query) -> (u64, Answer) {
         let answer = match query {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
@@ -313,8 +314,8 @@ impl State {
         index.max(self.index_floor(query))
     }
 
-    /// The parts of the state that a blocking query must watch. Changes to other parts cannot alter
-    /// its result.
+    /// Returns the parts of the state that can affect the result of `query`. A blocking query
+    /// watches these parts for changes.
     pub(crate) fn topics(&self, query: &Query) -> Interest {
         let one = |topic| Interest::Topics(vec![topic]);
         match query {
@@ -335,8 +336,8 @@ impl State {
                 let name = self.node_key(node);
                 let mut topics = vec![Topic::Node(name.clone())];
                 if !self.has_node(name.as_str()) {
-                    // Nodes are watched by name, but `node` may be an id. The name for that id is
-                    // unknown until the node registers, so watch all nodes.
+                    // `node` may be the id of a node that has not registered yet. A single node can
+                    // only be watched by name, and the name is still unknown. So watch all nodes.
                     topics.push(Topic::Nodes);
                 }
                 Interest::Topics(topics)

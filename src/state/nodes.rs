@@ -1,8 +1,8 @@
 //! The nodes of the catalogue.
 //!
-//! No two nodes share an id or a name, ignoring case. On a conflict, this table simply replaces the
-//! older node. Gossip and `State::set_node` protect healthy nodes: they refuse a duplicate name
-//! before it gets here.
+//! Node ids and names are unique, and names ignore case. If a new node reuses an id or a name, it
+//! replaces the old node. An attempt to take a healthy node's name never gets this far, because
+//! gossip and `State::set_node` refuse it.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,7 @@ use crate::types::{
     AutopilotConfig, Check, Coordinate, Health, NodeId, RaftId, Service, SessionId,
 };
 
-/// A few keys and prefixes, some nested and some siblings.
+/// Picks a key from a small set in which some keys are prefixes of others.
 fn any_key() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["a", "a/", "a/b", "a/b/c", "a/b/d", "a/c", "ab", "b"])
         .prop_map(str::to_owned)
@@ -129,14 +129,14 @@ fn set_autopilot(min_quorum: u64) -> Command {
     Command::SetAutopilot { config, cas: None }
 }
 
-/// Generates a sequence of `(command, prune)` pairs. If `prune` is true, the test prunes the
-/// records of deleted keys after that command, using a limit of two records.
+/// Generates a random sequence of `(command, prune)` pairs. If `prune` is true, the test prunes the
+/// tombstones of deleted keys after the command, keeping at most two.
 fn any_history() -> impl Strategy<Value = Vec<(Command, bool)>> {
     prop::collection::vec((any_command(), prop::bool::weighted(0.2)), 1..40)
 }
 
-/// Like `any_history`, but with only key writes and deletes. Lock commands are left out, although
-/// they also change keys.
+/// Generates a random command sequence like `any_history`, but with only plain key writes and
+/// deletes. It contains no lock commands.
 fn any_plain_history() -> impl Strategy<Value = Vec<(Command, bool)>> {
     let is_plain = |command: &Command| {
         matches!(

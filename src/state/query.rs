@@ -52,7 +52,7 @@ pub enum Query {
     },
     /// The nodes of the catalogue, including their tagged addresses and locality.
     CatalogNodes,
-    /// The names of all services with their tags, and the health of their instances.
+    /// Lists every service with its name, its tags and the health of its instances.
     Services {
         /// Include only instances whose node has all of these metadata pairs.
         node_meta: Vec<(String, String)>,
@@ -206,7 +206,7 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// The worst state of its checks; passing if it has none.
+    /// Returns the worst status among the instance's checks. An instance without checks is passing.
     pub fn health(&self) -> Health {
         let states = self.checks.iter().map(|entry| entry.check.status);
         states.max().unwrap_or(Health::Passing)

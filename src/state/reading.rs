@@ -29,7 +29,7 @@ impl State {
         self.tables.catalog.health(&lower(node), check)
     }
 
-    /// An instance of a service on a node.
+    /// Looks up the service instance with this `id` on `node`.
     pub(crate) fn service(&self, node: &str, id: &str) -> Option<Arc<Service>> {
         let entry = self.tables.catalog.service(&lower(node), id);
         entry.map(|entry| Arc::clone(&entry.service))
@@ -214,8 +214,8 @@ impl State {
 }
 
 impl From<NodeEntry> for CatalogNode {
-    /// Converts a `NodeEntry`, which has no tagged addresses or locality. The LAN and WAN tags all
-    /// get the node's main address, as they do by default in Consul.
+    /// Fills in the fields that a `NodeEntry` lacks. The locality is left unset. The `lan` and
+    /// `wan` addresses default to the node's main address, as in Consul.
     fn from(entry: NodeEntry) -> Self {
         let record = entry.record;
         let names = if record.address.is_ipv4() {

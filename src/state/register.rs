@@ -107,8 +107,9 @@ impl State {
         Ok(())
     }
 
-    /// Writes a node's record. Set `is_changed` if data outside the record has changed, such as
-    /// tagged addresses. The node then counts as modified even if the record is identical.
+    /// Writes a node's `NodeRecord`. Some node data, such as tagged addresses, is stored elsewhere.
+    /// If that data has changed, set `is_changed` to mark the node as modified even when the record
+    /// is identical.
     pub(super) fn write_record(
         &mut self,
         index: u64,
@@ -127,7 +128,8 @@ impl State {
         }
     }
 
-    /// Whether the node has a `serfHealth` check that is not critical.
+    /// Returns whether the node is alive according to `serfHealth`, the built-in check that
+    /// reflects gossip. Returns `false` if the node has no such check.
     fn is_healthy(&self, node: &Key) -> bool {
         let health = self.tables.catalog.health(node, SERF_HEALTH);
         health.is_some_and(|health| health != Health::Critical)

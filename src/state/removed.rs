@@ -1,9 +1,11 @@
 //! The servers that an operator removed permanently, by raft id. They cannot rejoin with their old
 //! data directory.
 //!
-//! The raft id belongs to the data directory. A server that returns with an empty directory
-//! therefore counts as a new server. When the list is full, the oldest entry is dropped. A size
-//! limit is deterministic, so all servers drop the same entries.
+//! Each data directory has its own raft id, so a server that returns with an empty directory counts
+//! as a new server.
+//!
+//! Only the latest `REMOVALS_MAX` removals are kept. Unlike expiry by time, this limit makes all
+//! servers drop the same entries.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -11,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::Applied;
 use crate::types::{NodeName, RaftId};
 
-/// Maximum number of removed servers to remember, enough for years at one removal a day. At about
-/// 64 bytes each, they take at most 64 KiB of a snapshot.
+/// Maximum number of removed servers to remember. At one removal a day, this covers almost three
+/// years. Each record takes about 64 bytes, so a full list adds about 64 KiB to a snapshot.
 pub(super) const REMOVALS_MAX: usize = 1_024;
 
 /// An operator's removal of a server.
@@ -20,10 +22,10 @@ pub(super) const REMOVALS_MAX: usize = 1_024;
 pub struct Removal {
     /// The removed raft node.
     pub raft_id: RaftId,
-    /// The agent that received the operator's request, if known.
+    /// The agent that the operator asked to remove the server, if known.
     pub through: Option<NodeName>,
-    /// Time of the removal by the leader's clock, in milliseconds since the Unix epoch; for display
-    /// only.
+    /// When the server was removed, in milliseconds since the Unix epoch. The time comes from the
+    /// leader's clock, and is only used for display.
     pub at_ms: u64,
 }
 

@@ -3,8 +3,9 @@
 //! A backup can be too large for one log entry, so a restore writes it to the log in chunks.
 //! Queries see none of the new data until a final log entry replaces the state.
 //!
-//! An export may contain indexes higher than this cluster's raft index. Clients rely on indexes
-//! never decreasing, so after such a restore the state adds a fixed offset to every raft index.
+//! A backup may contain indexes higher than this cluster's raft index. Clients rely on indexes
+//! never decreasing. After restoring such a backup, the state therefore adds a fixed offset to
+//! every raft index.
 
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ pub enum RestoreStep {
     Abort,
 }
 
-/// Why a state cannot be exported or imported.
+/// An error from saving the replicated state as a backup, or from loading a backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ExportError {
     #[error(
@@ -49,12 +50,13 @@ pub(crate) enum ExportError {
     Invalid(String),
 }
 
-/// Tracks restores from backups. `upload` collects the chunks of a backup while they arrive. The
-/// other fields keep the indexes that clients see from decreasing after a restore.
+/// The bookkeeping for restoring backups. `upload` collects a backup's chunks as they arrive. The
+/// other fields ensure that clients never see an index go backwards after a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Restores {
     upload: Option<Arc<Upload>>,
-    /// Added to every raft index, so that new writes get higher indexes than restored data.
+    /// An offset that is added to every raft index. It ensures that new writes get higher indexes
+    /// than any data restored from a backup.
     offset: u64,
     /// The index of the last restore; 0 if there was none.
     index: u64,
@@ -88,7 +90,8 @@ impl State {
         Ok(state)
     }
 
-    /// Returns the index of the latest change to any data that restoring a backup would replace.
+    /// Returns the index of the most recent write. Only data that a restore from backup replaces is
+    /// considered, so user events do not count.
     pub(crate) fn last_index(&self) -> u64 {
         let tables = [
             Query::Instances { service: None },
@@ -100,8 +103,9 @@ impl State {
         indexes.fold(self.kv.index(), u64::max)
     }
 
-    /// Converts a raft index to the index that clients see. The two differ after restoring a backup
-    /// whose indexes were ahead of this cluster's log.
+    /// Converts a raft index to the index that API clients see. The two are normally equal.
+    /// However, a restored backup may contain indexes beyond the end of this cluster's log. An
+    /// offset then keeps new indexes above the restored ones.
     pub(super) const fn shifted(&self, raft_index: u64) -> u64 {
         raft_index.saturating_add(self.tables.restores.offset)
     }
@@ -119,7 +123,8 @@ impl State {
         }
     }
 
-    /// Applies one step of the restore with this id.
+    /// Applies one step of restoring a backup. A restore spans several log entries, which all carry
+    /// the same `id`.
     pub(super) fn restore(
         &mut self,
         index: u64,
@@ -153,16 +158,16 @@ impl State {
         Applied::Done
     }
 
-    /// Adjusts a state loaded from a backup so that it can replace the live state `old` at index
-    /// `at`.
+    /// Prepares `self`, which was loaded from a backup, to replace the live state `old`. `at` is
+    /// the index at which the restore takes effect.
     fn prepare_to_replace(mut self, old: &Self, at: u64) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
         for key in self.kv.keys("", None) {
             let query = Query::Key { key: key.clone() };
             let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
-            // A blocking query notices a change only if the key's modify index increases. So assign
-            // a new index to a key that differs in the backup but has no higher index there. Other
-            // keys keep their index from the backup.
+            // Keys normally keep their modify index from the backup. However, a blocking query only
+            // notices a change if the index increases. So if the restore changes a key without
+            // raising its index, give the key a new index.
             if after.0 <= before.0 && after != before {
                 self.kv.touch(index, &key);
             }
@@ -172,7 +177,8 @@ impl State {
             offset: old.tables.restores.offset.saturating_add(index - at),
             index,
         };
-        // Keep the current events. Restoring old events would trigger watch handlers again.
+        // Ignore the user events in the backup, and keep the current ones. Otherwise, handlers that
+        // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();
         self.with_removals(old.removals.clone())
     }

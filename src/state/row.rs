@@ -3,8 +3,9 @@
 //! Rows live in a copy-on-write B-tree. Its leaves are often half empty, and every write copies a
 //! leaf. A row is therefore a single pointer, which keeps the leaves small.
 //!
-//! The drawback is that the tree's inner nodes use whole rows as separator keys. An inner node can
-//! keep a row alive after its key is overwritten, which costs up to one stale row per leaf.
+//! The drawback is that the tree's inner nodes also point to rows, which they use to guide
+//! searches. Such a pointer keeps the old row in memory after its key is overwritten. This wastes
+//! at most one row per leaf.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -55,8 +56,8 @@ impl<V: AsRef<[u8]>> Content<V> {
 // the only bytes decoded are those that `new` encoded.
 impl Row {
     pub(super) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
-        /// Maximum encoding overhead: five varints (two lengths, flags and two indexes) of up to
-        /// ten bytes each.
+        /// The most bytes that a row needs in addition to its key and value. A row stores five
+        /// numbers: two lengths, the flags and two indexes. Each is a varint of up to ten bytes.
         const NUMBER_BYTES: usize = 50;
         let buffer = Vec::with_capacity(key.len() + content.value.as_ref().len() + NUMBER_BYTES);
         let packed = postcard::to_extend(&(key, content.as_blob()), buffer);
@@ -126,8 +127,8 @@ impl PartialEq for Row {
 
 impl Eq for Row {}
 
-/// All entries of the key-value store. Although this is a set, equality and serialisation treat it
-/// as a map from key to content.
+/// All entries of the key-value store. Each `Row` holds both a key and its value, so a set is
+/// enough to store them. The set is compared and serialized as if it were a map.
 #[derive(Debug, Clone, Default, Eq)]
 pub(super) struct Rows(pub(super) OrdSet<Row>);
 

@@ -2,8 +2,9 @@
 //! last change under that prefix. Tombstones let that index reflect deletes too.
 //!
 //! Consul drops a tombstone after 15 minutes, which can make the reported index decrease. This
-//! module limits the number of tombstones instead, so all servers drop the same ones. It remembers
-//! the highest index that it dropped, and no prefix reports a lower index.
+//! module limits the number of tombstones instead. That needs no clock, so all servers drop the
+//! same tombstones. To keep indexes from decreasing, every prefix query reports at least the index
+//! of the newest dropped tombstone.
 
 use std::ops::Bound;
 
@@ -14,8 +15,8 @@ use super::key::Key;
 
 /// Maximum number of deleted keys to remember. With typical keys, they take under a megabyte.
 ///
-/// Pruning can raise the index that a prefix query reports, even if its keys did not change. To
-/// make pruning rare, half of the tombstones are dropped at once.
+/// Forgetting deleted keys can raise the index that a prefix query reports, even though its result
+/// has not changed. To make this rare, half of the keys are forgotten at once.
 pub(super) const TOMBSTONES_MAX: usize = 8_192;
 
 /// Maps each deleted key or prefix to the raft index of its deletion.
@@ -52,8 +53,9 @@ impl Tombstones {
         indexes.max().unwrap_or(0)
     }
 
-    /// Returns the highest raft index of any pruned tombstone, or 0 if none were pruned. Prefix
-    /// queries use this as a lower bound, so that pruning never makes their index decrease.
+    /// Returns the raft index of the newest delete whose tombstone has been pruned, or 0 if there
+    /// is none. A query for a key prefix reports at least this index. Otherwise pruning could make
+    /// the reported index go backwards.
     pub(super) const fn forgotten(&self) -> u64 {
         self.forgotten
     }

@@ -420,8 +420,8 @@ impl State {
     }
 }
 
-/// Returns an error if a write did not take effect. If the cause is an unmet condition, such as
-/// `cas`, calls `mismatch` for the error message.
+/// Converts the outcome of a write to a `Result`. If the write failed on a condition such as
+/// compare-and-set, `mismatch` supplies the error message.
 fn require_applied(applied: &Applied, mismatch: impl FnOnce() -> String) -> Result<(), String> {
     match applied {
         Applied::Mismatch => Err(mismatch()),

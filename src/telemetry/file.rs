@@ -110,7 +110,7 @@ impl LogFile {
         (format!("{}-", prefix.to_string_lossy()), suffix)
     }
 
-    /// Removes the oldest rotated files beyond the limit.
+    /// Deletes the oldest rotated log files until at most `rotation.kept` remain.
     fn remove_old(&self) -> io::Result<()> {
         let Some(kept) = self.rotation.kept else {
             return Ok(());

@@ -30,7 +30,8 @@ pub(super) type Fields = Vec<(&'static str, Value)>;
 pub(super) struct Line<'a> {
     pub(super) time: SystemTime,
     pub(super) level: Level,
-    /// `tracing`'s target: a logger's name, or a module path.
+    /// The target of the `tracing` event. It is either a logger name, such as `agent`, or a module
+    /// path.
     pub(super) target: &'a str,
     pub(super) message: String,
     pub(super) fields: Fields,
@@ -44,7 +45,8 @@ impl Line<'_> {
             Format::Text => self.write_text(&mut out),
             Format::Json => self.write_json(&mut out),
         };
-        // Writing to a string fails only if a value's formatter does.
+        // Writing to a `String` cannot fail, so an error must come from formatting one of the
+        // logged values.
         if written.is_err() {
             out.push_str("(a field cannot be written)");
         }
@@ -121,7 +123,8 @@ fn needs_quotes(text: &str) -> bool {
         .any(|c| c.is_whitespace() || c.is_control() || c == '"')
 }
 
-/// Writes a string, escaping control characters as Rust does. The common escapes match Go's.
+/// Writes a string with control characters escaped in Rust's syntax. Common escapes, such as `\n`,
+/// look the same as in Consul's logs.
 fn write_escaped(out: &mut String, text: &str) -> fmt::Result {
     for c in text.chars() {
         if c.is_control() {

@@ -69,7 +69,7 @@ pub struct Dial(reload::Handle<Targets, Registry>);
 impl Dial {
     /// Sets the minimum level to log.
     pub fn set(&self, level: Level) {
-        // This fails only if the subscriber has been dropped.
+        // Changing the log filter fails only if the `tracing` subscriber has been dropped.
         drop(self.0.reload(targets_for(level)));
     }
 }

@@ -29,8 +29,8 @@ const READERS_MAX: usize = 32;
 
 /// The clients that are streaming the log. The list is global, because the process has one log.
 static READERS: Mutex<Vec<Reader>> = Mutex::new(Vec::new());
-/// A callback that changes which log events reach `/v1/agent/monitor`. If you also need the
-/// `READERS` lock, take this lock first. Never take this lock while handling a log event.
+/// A callback that changes which log events reach `/v1/agent/monitor`. To hold both locks, lock
+/// `FILTER` before `READERS`. Never lock `FILTER` while handling a log event.
 static FILTER: OnceLock<Mutex<SetFilter>> = OnceLock::new();
 
 type SetFilter = Box<dyn Fn(Targets) + Send>;
@@ -122,7 +122,7 @@ where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let (filter, handle) = reload::Layer::<Targets, S>::new(Targets::new());
-    // Reloading fails only if the subscriber has been dropped.
+    // Ignore the result of `reload`, which fails only if the `tracing` subscriber has been dropped.
     FILTER.get_or_init(|| Mutex::new(Box::new(move |targets| drop(handle.reload(targets)))));
     MonitorLayer.with_filter(filter)
 }

@@ -59,7 +59,7 @@ pub(crate) struct Series {
     values: Mutex<Values>,
 }
 
-/// Aggregate statistics of the samples in one interval.
+/// Statistics of the samples that a metric recorded during one ten-second interval.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Summary {
     pub(crate) count: u32,
@@ -74,7 +74,8 @@ pub(crate) struct Summary {
 pub(crate) struct Values {
     pub(crate) total_count: usize,
     pub(crate) total_sum: f64,
-    /// The index of the current ten-second interval, counting from 0.
+    /// Samples are grouped into ten-second intervals, numbered from 0. This is the number of the
+    /// interval that `current` covers.
     interval: u64,
     current: Summary,
     previous: Summary,
@@ -119,7 +120,7 @@ fn interval_now() -> u64 {
     START.elapsed().as_secs() / INTERVAL.as_secs()
 }
 
-/// The time until the current interval is complete.
+/// Metrics are aggregated in ten-second intervals. Returns the time left in the current interval.
 pub(crate) fn until_next_interval() -> Duration {
     let end = Duration::from_secs((interval_now() + 1) * INTERVAL.as_secs());
     end.saturating_sub(START.elapsed())
@@ -136,8 +137,8 @@ impl Values {
     };
 
     fn advance(&mut self, interval: u64) {
-        // Start a new summary for each interval that has passed. Two steps are enough, because they
-        // leave both `current` and `previous` empty.
+        // Move `current` into `previous` once for each interval that has passed. After two moves
+        // both are empty, so further moves would change nothing.
         for _ in (self.interval..interval).take(2) {
             self.previous = std::mem::replace(&mut self.current, Summary::EMPTY);
         }
@@ -157,8 +158,9 @@ impl Values {
         (now.min, now.max) = (now.min.min(value), now.max.max(value));
     }
 
-    /// Returns the statistics of the last complete ten-second interval, or `None` if it has no
-    /// samples. Until the first interval ends, returns the statistics collected so far.
+    /// Returns this metric's statistics for the last complete interval, or `None` if that interval
+    /// had no samples. Intervals are ten seconds long. During the very first interval, returns the
+    /// statistics so far.
     pub(crate) fn last_interval(&self) -> Option<Summary> {
         let summary = match self.interval {
             0 => self.current,

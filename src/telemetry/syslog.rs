@@ -131,7 +131,7 @@ impl Syslog {
 fn connect(path: &Path) -> Option<UnixDatagram> {
     let socket = UnixDatagram::unbound().ok()?;
     socket.connect(path).ok()?;
-    // A daemon that hangs must not hold up the agent.
+    // Use non-blocking sends, so that a hung syslog daemon cannot stall the agent.
     socket.set_nonblocking(true).ok()?;
     Some(socket)
 }

@@ -3,10 +3,10 @@
 use std::fmt::{self, Write};
 use std::time::{Duration, SystemTime};
 
-/// Seconds of a day; the Unix clock has no leap seconds.
+/// The number of seconds in a day. Unix time has no leap seconds.
 const DAY: u64 = 86_400;
 
-/// The number of fractional digits of the seconds.
+/// How many decimal places a timestamp shows after the seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precision {
     /// Three digits, as in a text line.

@@ -1,7 +1,7 @@
 //! TLS failures between agents, with messages for the operator.
 //!
-//! The side that rejects a connection knows the exact cause. The other side only receives a
-//! one-byte TLS alert, so its message lists what that alert can mean.
+//! The agent that rejects a connection knows the exact cause. Its peer only receives a one-byte TLS
+//! alert code, so the peer's error message lists the possible causes.
 
 use std::io;
 
@@ -64,8 +64,8 @@ impl Fault {
         inner.downcast_ref::<Error>().map(Self::of)
     }
 
-    /// Extracts the TLS failure from the message with which a peer rejected an RPC. This reads the
-    /// format of [`Self::as_refusal`]. Returns `None` if the rejection was unrelated to TLS.
+    /// Parses the `reason` that a peer gave for rejecting an RPC. Returns `None` unless it is a TLS
+    /// failure formatted by [`Self::as_refusal`].
     pub fn of_refusal(reason: &str) -> Option<Self> {
         let message = reason.strip_prefix(CODE)?.trim_start_matches(": ");
         Some(Self::Ours(message.to_owned()))

@@ -11,7 +11,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::TlsError;
 use crate::host::open_regular;
 
-/// Maximum file size, in bytes. A bundle of all public CAs is a quarter of this size.
+/// Maximum size of a certificate or key file, in bytes. This is about four times the size of a
+/// bundle of all public CAs.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The name of a setting, for messages.

@@ -15,10 +15,10 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 /// signature, which proves that the server holds the certificate's key.
 #[derive(Debug)]
 pub(super) enum Verifier {
-    /// Any certificate, because the user turned verification off.
+    /// Accepts any certificate. Used when the user has turned verification off.
     AnyCertificate,
-    /// A valid certificate signed by one of these CAs, whatever its name. This is Consul's
-    /// `verify_outgoing` without `verify_server_hostname`.
+    /// Accepts any valid certificate signed by one of these CAs, without checking its host name.
+    /// This corresponds to Consul's `verify_outgoing` without `verify_server_hostname`.
     AnyName(Arc<RootCertStore>),
     /// Accepts a certificate that a trusted CA signed, or that exactly matches an entry of
     /// `listed`. The exact match supports a common setup: the agent has a self-signed certificate,
@@ -52,9 +52,10 @@ impl ServerCertVerifier for Verifier {
                 let verdict =
                     chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
                 let is_listed = listed.iter().any(|one| one.as_ref() == end_entity.as_ref());
-                // A certificate in `listed` is trusted directly, so ignore errors such as a wrong
-                // issuer or CA flag. Still reject it if it has expired. webpki checks the dates
-                // first, so an ignored error cannot hide an expiry.
+                // The user trusts the exact certificates in `listed`, so they need no valid issuer
+                // or CA flag. They must still be within their validity period. The `webpki`
+                // verifier checks the dates first, so ignoring its other errors cannot hide an
+                // expired certificate.
                 if !is_listed || verdict.as_ref().is_err_and(is_out_of_date) {
                     return verdict;
                 }

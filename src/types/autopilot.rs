@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The settings of autopilot. Names and defaults are Consul's.
+/// The settings of autopilot, which promotes healthy servers to voters and removes dead servers.
+/// The names and defaults match Consul's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutopilotConfig {
-    /// Take dead servers out of the raft configuration when they are replaced or not needed.
-    /// Default true.
+    /// Whether to remove a dead server from the raft configuration once it has been replaced or is
+    /// no longer needed. Default true.
     pub cleanup_dead_servers: bool,
     /// A server counts as unhealthy if the leader has not heard from it for longer than this.
     /// Default 200 ms.

@@ -1,8 +1,8 @@
 //! Services and health checks as stored in the catalogue.
 //!
-//! Some fields, such as a proxy's settings, hold arbitrary JSON that the agent only stores and
-//! returns. These fields are strings. The raft log and RPCs use postcard, which cannot encode
-//! untyped values.
+//! Some fields, such as a proxy's settings, hold arbitrary JSON that the agent never interprets.
+//! The JSON is stored as a string, because postcard, the encoding of the raft log and RPCs, does
+//! not support untyped values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,7 +29,7 @@ pub struct Service {
     pub socket_path: String,
     /// Service metadata.
     pub meta: BTreeMap<String, String>,
-    /// Other addresses by name, such as `lan` and `wan`.
+    /// Additional addresses of the instance, keyed by a tag such as `lan` or `wan`.
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
     /// The instance's weights in DNS SRV records.
     pub weights: Weights,
@@ -138,7 +138,7 @@ impl fmt::Display for Health {
     }
 }
 
-/// A string that is not the state of a check.
+/// The error returned when parsing an unknown health status.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not passing, warning or critical")]
 pub struct HealthError {

@@ -43,8 +43,9 @@ impl Coordinate {
         }
     }
 
-    /// Measures how far a node has moved from this coordinate to `other`, in seconds. The move
-    /// changes no round-trip estimate by more than this amount.
+    /// Measures how far a node moves when its coordinate changes from `self` to `other`. The
+    /// result, in seconds, is an upper bound on the change in any estimated round-trip time to that
+    /// node.
     pub(crate) fn shift(&self, other: &Self) -> f64 {
         let offset = |it: &Self| it.height.0 + it.adjustment.0;
         self.euclidean_distance(other) + (offset(self) - offset(other)).abs()

@@ -1,6 +1,7 @@
 //! Reads and writes durations the way Consul's clients write them.
 //!
-//! The parser is in the providers crate, because provider keys take durations too.
+//! The parser itself lives in the providers crate, which needs it for the durations in
+//! `provider=...` strings.
 
 use std::time::Duration;
 

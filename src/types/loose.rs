@@ -24,8 +24,8 @@ pub struct LooseError {
     pub found: &'static str,
 }
 
-/// A JSON object whose fields are parsed leniently. Reading a field removes it from the object. Any
-/// fields that remain after parsing are therefore unknown.
+/// A JSON object whose fields are parsed leniently. Reading a field removes it, so the caller can
+/// find unrecognized fields by looking at what is left.
 #[derive(Debug, Clone, Default)]
 pub struct Loose {
     fields: Map<String, Value>,
@@ -73,13 +73,13 @@ impl Loose {
         fields.any(|(known, value)| is_same(known, name) && !value.is_null())
     }
 
-    /// Names of the fields that have not been read yet. After parsing, these are the unknown
-    /// fields.
+    /// Returns the names of the fields that have not been read yet. Once the caller has read every
+    /// field that it supports, only unrecognized fields remain.
     pub fn left(&self) -> impl Iterator<Item = &str> {
         self.fields.keys().map(String::as_str)
     }
 
-    /// A string; empty if absent.
+    /// Removes the field `name` and parses it as a string. An absent field yields an empty string.
     ///
     /// # Errors
     /// The field is a list or an object.
@@ -88,7 +88,7 @@ impl Loose {
         text(value).map_err(|value| wrong(&self.path(name), "a string", &value))
     }
 
-    /// A boolean; false if absent.
+    /// Removes the field `name` and parses it as a boolean. An absent field yields `false`.
     ///
     /// # Errors
     /// The value cannot be read as a boolean.
@@ -104,7 +104,7 @@ impl Loose {
         flag.ok_or_else(|| wrong(&self.path(name), "true or false", &value))
     }
 
-    /// An integer; `None` if absent.
+    /// Removes the field `name` and parses it as an integer. Returns `None` if it is absent.
     ///
     /// # Errors
     /// The value is not an integer, or does not fit `T`.
@@ -126,7 +126,8 @@ impl Loose {
         }
     }
 
-    /// A duration; `None` if absent or empty.
+    /// Removes the field `name` and parses it as a duration. Returns `None` if it is absent or
+    /// empty.
     ///
     /// # Errors
     /// The value is not a duration.
@@ -151,7 +152,8 @@ impl Loose {
         }
     }
 
-    /// A list of strings; empty if absent.
+    /// Removes the field `name` and parses it as a list of strings. An absent field yields an empty
+    /// list.
     ///
     /// # Errors
     /// An element is a list or an object.
@@ -183,7 +185,7 @@ impl Loose {
         texts.collect()
     }
 
-    /// A nested object; `None` if absent.
+    /// Removes the field `name` and parses it as a nested object. Returns `None` if it is absent.
     ///
     /// # Errors
     /// The value is not an object.
@@ -193,7 +195,8 @@ impl Loose {
         value.map(|value| Self::within(value, within)).transpose()
     }
 
-    /// A list of objects; empty if absent.
+    /// Removes the field `name` and parses it as a list of objects. An absent field yields an empty
+    /// list.
     ///
     /// # Errors
     /// An element is not an object.

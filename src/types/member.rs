@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterId, Datacenter, NodeId, NodeName, RaftId};
 
-/// What an agent gossips about itself. Only that agent changes it; other members pass it on.
+/// The information that an agent publishes about itself through gossip. Other members forward it,
+/// but never change it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The member's node id.
@@ -20,7 +21,7 @@ pub struct Announcement {
     /// raises this value, so announcements from the new process supersede those from the old
     /// process.
     pub generation: u64,
-    /// Counts the changes to the announcement since the member's process started.
+    /// How many times the member has changed this announcement since its process started.
     pub version: u64,
     /// The member's gossip address, for both UDP and TCP.
     pub gossip_addr: SocketAddr,
@@ -33,7 +34,7 @@ pub struct Announcement {
 }
 
 impl Announcement {
-    /// The server fields, if the member is a server.
+    /// Returns the server-specific part of the announcement, or `None` if the member is a client.
     pub const fn server(&self) -> Option<&ServerRole> {
         match &self.role {
             Role::Server(server) => Some(server),
@@ -83,7 +84,7 @@ pub enum MemberStatus {
 }
 
 impl MemberStatus {
-    /// The number that Consul's API gives for the status.
+    /// Returns the numeric code for this status in Consul's API.
     pub const fn code(self) -> u8 {
         match self {
             Self::Alive => 1,

@@ -36,7 +36,7 @@ impl Stage {
     }
 }
 
-/// A string that is not a reason code in this version.
+/// The error returned when parsing an unknown reason code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a reason code in this version")]
 pub struct ReasonError {

@@ -1,4 +1,5 @@
-//! Sessions, which hold locks on keys and are invalidated when their node or a check fails.
+//! Sessions. A client uses a session to hold locks on keys. The session ends if its node or one of
+//! its health checks fails.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ pub struct Session {
     pub name: String,
     /// The node that the session depends on.
     pub node: String,
-    /// After a failure invalidates the session, its keys cannot be locked again for this long.
+    /// If a failure ends the session, the keys that it had locked cannot be locked again for this
+    /// long.
     pub lock_delay: Duration,
     /// What happens to the locked keys when the session ends.
     pub behavior: SessionBehavior,
@@ -23,7 +25,8 @@ pub struct Session {
     pub ttl: Option<Duration>,
     /// The TTL string as the client sent it.
     pub ttl_text: String,
-    /// Node-level checks that end the session when they are critical.
+    /// The ids of the node-level checks that the session depends on. The session ends if any of
+    /// them becomes critical.
     pub node_checks: Vec<String>,
     /// The ids of service checks on the session's node. The session ends if any of these checks
     /// becomes critical.

@@ -1,4 +1,4 @@
-//! Booleans as Consul accepts them in flags, files and requests.
+//! Parses the spellings of true and false that Consul accepts in flags, files and requests.
 
 /// Parses a boolean like Go's `strconv.ParseBool`; `None` for other words.
 pub fn parse_switch(text: &str) -> Option<bool> {

@@ -11,9 +11,9 @@ use crate::types::Reason;
 /// `None` if the explanation does not apply.
 type Rule = fn(&Facts) -> Option<Said>;
 
-/// The ways in which a `retry_join` entry can fail to find an agent. The failures that an operator
-/// can most readily act on come first. If several entries fail, the agent reports the failure that
-/// is listed first.
+/// The ways in which a `retry_join` entry can fail, starting with those that an operator can fix
+/// most easily. If entries fail in different ways, the agent reports the reason that comes first
+/// here.
 const BY_PRIORITY: [Reason; 10] = [
     Reason::Misconfigured,
     Reason::Credentials,
@@ -27,12 +27,12 @@ const BY_PRIORITY: [Reason; 10] = [
     Reason::OnlySelf,
 ];
 
-/// The reasons that mean the bootstrap is waiting for more servers.
+/// The reason codes that a server reports while it waits for other servers before bootstrapping.
 const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
 
-/// How long to hold back `retry_join` failures while another `retry_join` entry is still on its
-/// first attempt. Most entries answer within this time. The wait is short because the operator must
-/// see within 10 s why the agent is not ready.
+/// If one `retry_join` entry has failed while another is still on its first attempt, the agent
+/// waits this long before it reports the failure. Most entries answer within this time. The wait is
+/// short because the agent aims to explain any problem to the operator within 10 s.
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Returns the reason that best explains why the agent is or is not ready.
@@ -56,12 +56,13 @@ pub fn decide(facts: &Facts) -> Said {
     let said = rules
         .iter()
         .find_map(|rule| rule(facts))
-        // No rule applies if servers are known but none has answered yet.
+        // Fall back to `Looking`. This happens when the agent knows of servers, but none of them
+        // has answered yet.
         .unwrap_or_else(|| Said::plain(Reason::Looking));
     match facts.strangers.first() {
-        // If the bootstrap needs more servers, tell the operator that this agent turned another
-        // agent away. Clients skip this note, because they relay a server's message that already
-        // contains it.
+        // This server is waiting for more servers, but has also refused an agent. Mention the
+        // refusal to the operator. Clients need not add this note, because they repeat a server's
+        // message.
         Some(refused_agent) if facts.is_server && WAITS.contains(&said.reason) => {
             words::with_note(said, &refused_agent.line)
         }
@@ -75,7 +76,7 @@ fn bootstrap_reason(facts: &Facts, reasons: &[Reason]) -> Option<Said> {
 }
 
 fn removed_or_leaving(facts: &Facts) -> Option<Said> {
-    // A server that was removed from the cluster is also leaving. The removal takes precedence.
+    // A removed server also counts as leaving. If both apply, report the removal.
     let leaving = || facts.leaving.as_deref().map(words::leaving);
     facts.removed.clone().or_else(leaving)
 }
@@ -142,9 +143,9 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     })
 }
 
-/// Returns whether a majority of the voters seem to use a different gossip encryption key. A voter
-/// counts if gossip does not see it as alive and a join to its IP address failed with a key
-/// mismatch.
+/// Returns whether most voters seem to use a different gossip encryption key than this agent. A
+/// voter is suspected of this if it is not alive in gossip, and an attempt to join it failed with a
+/// key mismatch.
 fn majority_has_another_key(facts: &Facts) -> bool {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     let refused = refused.filter(|refused| refused.reason == Reason::KeyMismatch);
@@ -165,8 +166,8 @@ fn cut_off(facts: &Facts) -> Option<Said> {
 
 /// Reports a TLS mismatch with another agent.
 ///
-/// A failed outgoing connection always counts. A failed incoming connection counts only while this
-/// agent is waiting for other servers, because it may have come from one of those servers.
+/// A failed outgoing connection is always reported. A failed incoming connection is reported only
+/// while this agent is waiting for other servers, because the peer may be one of them.
 fn tls_mismatch(facts: &Facts) -> Option<Said> {
     let waiting = [
         Reason::Joining,
@@ -203,8 +204,8 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
 }
 
 fn join_refused(facts: &Facts) -> Option<Said> {
-    // A client that knows a server should report that server's readiness status instead. That
-    // status tells the operator more than one refused join does.
+    // Do not report a refused join on a client that already knows a server. Such a client repeats
+    // the server's readiness status, which is more useful to the operator.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
@@ -230,8 +231,8 @@ fn join_refused(facts: &Facts) -> Option<Said> {
     Some(words::with_note(refused_agent.clone(), &waits.line))
 }
 
-/// Returns whether this agent has turned away enough agents to explain why `bootstrap_expect` is
-/// not met. For example, one server is missing, and one agent was refused because of its name.
+/// Returns whether this server has refused at least as many agents as it still needs to reach
+/// `bootstrap_expect`. If so, the refused agents may be the missing servers.
 fn refused_would_suffice(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }
@@ -241,8 +242,9 @@ fn alone(facts: &Facts) -> Option<Said> {
     if !facts.is_alone && !waits_for_sources {
         return None;
     }
-    // Do not report `PeersUnreachable` or `NoSources` if the bootstrap has its own status message.
-    // That message already lists the unreachable addresses and counts the missing servers.
+    // A server that is waiting to bootstrap may already have a status message that lists
+    // unreachable addresses and counts missing servers. Prefer that message to `PeersUnreachable`
+    // and `NoSources`.
     let has_bootstrap_reason = facts
         .founding
         .as_ref()
@@ -313,7 +315,8 @@ fn client(facts: &Facts) -> Option<Said> {
     };
     match facts.cluster {
         Some(cluster) if has_server_with_leader(facts) => Some(words::formed(cluster)),
-        // A leader exists, but this client has not adopted the cluster id yet.
+        // The servers have a leader, but this client has not yet recorded which cluster it belongs
+        // to.
         None if has_server_with_leader(facts) => Some(Said::plain(Reason::Joining)),
         _ => Some(words::told(told)),
     }

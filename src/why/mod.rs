@@ -53,14 +53,15 @@ use std::time::Duration;
 
 use crate::types::{ClusterId, NodeId, Reason};
 
-/// A readiness status: a reason code with its message.
+/// Explains why an agent is or is not ready, with a reason code and a message for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Said {
     /// The reason.
     pub reason: Reason,
-    /// A single-line message with the details. Does not include the reason code.
+    /// A one-line explanation for the operator. It does not include the reason code.
     pub line: String,
-    /// The node names, addresses or join sources that the agent is waiting for or is blocked by.
+    /// What the agent is waiting for or is blocked by: node names, addresses or `retry_join`
+    /// entries.
     pub missing: Vec<String>,
 }
 
@@ -95,13 +96,13 @@ pub struct Facts {
     pub is_alone: bool,
     /// Whether this agent is a server that knows a leader.
     pub is_led: bool,
-    /// Whether this agent has caught up with the cluster. This requires that its node is in the
-    /// catalogue. The agent must also have applied the log up to the commit index from when it
-    /// learned of the leader.
+    /// Whether this agent has caught up with the cluster. Its node must be in the catalogue. It
+    /// must also have applied all log entries that were already committed when it learned of the
+    /// leader.
     pub is_current: bool,
     /// Set if another agent has refused this agent. Holds the reason for the latest refusal.
     pub refusal: Option<Said>,
-    /// Set if this agent is in no cluster and has discovered two clusters.
+    /// Set if this agent has not joined a cluster yet, and has found two different clusters.
     pub ambiguity: Option<Said>,
     /// Describes the agents that this agent recently turned away because of their id, name or
     /// datacenter. The list has no duplicates.
@@ -111,7 +112,7 @@ pub struct Facts {
     /// Whether this agent was recently contacted by agents that use a different gossip encryption
     /// key, or no key.
     pub is_called_with_another_key: bool,
-    /// A TLS mismatch on an outgoing connection to a server.
+    /// Set if this agent could not connect to a server because their TLS settings do not match.
     pub tls_called: Option<Said>,
     /// A TLS mismatch on an incoming connection.
     pub tls_caller: Option<Said>,
@@ -120,23 +121,22 @@ pub struct Facts {
     pub founding: Option<Said>,
     /// The voters of this server's cluster.
     pub voters: Vec<Voter>,
-    /// The servers that were expected to connect to this server's RPC port but have not. Gossip
-    /// shows that they are alive, so the port is probably unreachable.
+    /// Other servers that should have connected to this server's RPC port, but have not. They are
+    /// alive according to gossip, so they probably cannot reach the port.
     pub not_calling: Vec<String>,
-    /// Set if other servers report a leader that has not contacted this server. This server is in
-    /// the leader's raft configuration, so the silence means that the leader cannot reach this
-    /// server's RPC port.
+    /// Set if the leader cannot reach this server's RPC port. This is inferred when other servers
+    /// report a leader that has this server in its raft configuration, yet nothing arrives from
+    /// that leader.
     pub cut_off: Option<Said>,
     /// Set if this server hears from the leader but cannot reach the leader's RPC port.
     pub leader_unreached: Option<Said>,
     /// Names of the other servers that are alive in gossip.
     pub servers: Vec<String>,
-    /// Known servers that are not alive in gossip, as (name, description). The description gives
-    /// the address and gossip status.
+    /// The known servers that gossip no longer considers alive. Each pair holds a server's name and
+    /// a text with its address and gossip status.
     pub gone: Vec<(String, String)>,
-    /// The result of this client's latest request for a server's readiness status. The error says
-    /// why no server answered. It is `None` until the first request finishes. Only clients use this
-    /// field.
+    /// The readiness status that this client last fetched from a server, or an error if no server
+    /// answered. It is `None` until the first request finishes, and is unused on servers.
     pub told: Option<Result<Told, String>>,
     /// The status of each join source.
     pub sources: Vec<Source>,
@@ -168,7 +168,8 @@ impl Told {
         self.said.reason == Reason::Ready
     }
 
-    /// Whether the server knows no leader, although a cluster exists or may exist.
+    /// Returns whether the reporting server lacks a leader. Merely waiting to bootstrap does not
+    /// count.
     pub fn is_leaderless(&self) -> bool {
         matches!(
             self.said.reason,
@@ -184,19 +185,21 @@ pub struct Source {
     pub name: String,
     /// What the source is doing.
     pub doing: Doing,
-    /// How many times this `retry_join` entry has been tried since the agent last began searching
-    /// for other agents.
+    /// How many times this `retry_join` entry has been tried. The count restarts whenever the agent
+    /// begins a new search for peers.
     pub attempt: u32,
-    /// How long the current attempt has been running; `None` between attempts.
+    /// How long the current attempt to join through this `retry_join` entry has been running. It is
+    /// `None` between attempts.
     pub busy_for: Option<Duration>,
-    /// Why the join source's last attempt failed, if it did.
+    /// Why the last attempt to join through this `retry_join` entry failed, if it did.
     pub failure: Option<Reason>,
     /// The full text of the last error. Empty if there was no error, or if it adds nothing to
     /// `failure`.
     pub error: String,
-    /// The agents that refused to let this agent join when this `retry_join` entry was last tried.
+    /// The agents that rejected this agent during its last attempt to join through this
+    /// `retry_join` entry.
     pub refused: Vec<Refused>,
-    /// How long ago the join source's last attempt failed.
+    /// The time since the last failed attempt to join through this `retry_join` entry.
     pub failed_ago: Option<Duration>,
     /// The time until the next attempt.
     pub next_in: Option<Duration>,
@@ -205,7 +208,7 @@ pub struct Source {
 /// The addresses that a join source (a `retry_join` entry) returned in its last successful lookup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// How many addresses the join source returned, including this agent's own.
+    /// How many addresses the `retry_join` entry resolved to, including this agent's own address.
     pub count: usize,
     /// No part of the lookup failed.
     pub is_complete: bool,
@@ -229,7 +232,7 @@ pub struct Gap {
     pub error: String,
 }
 
-/// The progress of the bootstrap that this server is waiting for.
+/// How far the servers have got in bootstrapping a new cluster, as seen by this server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Founding {
     /// How many servers are needed; `None` if this server has no `bootstrap_expect`.
@@ -239,7 +242,7 @@ pub struct Founding {
     /// The servers, addresses and `retry_join` entries that have not answered yet. The bootstrap
     /// cannot continue until they do.
     pub silent: Vec<String>,
-    /// The server that is asking the others to form a new cluster, or is about to.
+    /// The server that asks, or will soon ask, the other servers to form a new cluster.
     pub proposer: Option<String>,
     /// The id that the new cluster will have; `None` until a server has started the bootstrap.
     pub cluster: Option<ClusterId>,
@@ -267,7 +270,8 @@ pub enum Doing {
     Joining,
     /// The source waits for its next attempt.
     Waiting,
-    /// The join source is idle, because it found other agents or is not needed now.
+    /// This `retry_join` entry is idle. Either it has already led to other agents, or it is not
+    /// needed at the moment.
     Resting,
     /// The agent has stopped trying this `retry_join` entry. The entry stays unused until the agent
     /// restarts or joins through another entry.

@@ -11,7 +11,8 @@ use crate::types::Reason;
 pub struct Report {
     /// The reason code and its message.
     pub said: Said,
-    /// How long the agent has reported the current reason code. A new message does not reset this.
+    /// How long the agent has been reporting the current reason code. The time keeps running if
+    /// only the message text changes.
     pub held: Duration,
     /// When the agent began to report the current reason code, in milliseconds since 1970.
     pub since_ms: u64,
@@ -23,14 +24,15 @@ pub struct Report {
     pub sources: Vec<Source>,
 }
 
-/// What `/v1/agent/why` shows in addition to a [`Report`].
+/// Extra diagnostics that the `/v1/agent/why` endpoint returns alongside the readiness [`Report`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Details {
     /// The addresses from the last successful lookup of each `retry_join` entry, or `None` if no
     /// lookup has succeeded. The order matches [`Report::sources`].
     pub listings: Vec<Option<Listing>>,
-    /// The progress of the bootstrap; `None` on a client, and once a cluster exists.
+    /// This server's progress in bootstrapping a cluster. It is `None` if a cluster already exists,
+    /// or if the agent is a client.
     pub founding: Option<Founding>,
 }
 
@@ -40,7 +42,8 @@ impl Report {
         self.said.reason == Reason::Ready
     }
 
-    /// Formats the status as `code: message`, for health probes, the log and the service manager.
+    /// Formats the readiness status as `code: message`. The line is shown to health probes, in the
+    /// log, and to a service manager such as systemd.
     pub fn line(&self) -> String {
         format!("{}: {}", self.said.reason, self.said.line)
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::{Details, Doing, Founding, Gap, Listing, Refused, Report, Said, Source};
 use crate::types::Reason;
 
-/// The report of a server that is waiting for two more servers to bootstrap a cluster of three.
+/// Returns a sample readiness report. It describes a server that needs two more servers to
+/// bootstrap a cluster of three.
 pub(crate) fn waiting() -> Report {
     Report {
         said: Said {

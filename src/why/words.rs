@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::{Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
-/// The time spent waiting for a slow `retry_join` entry is rounded down to one of these values,
-/// listed longest first. For example, 13 s is shown as "no answer for 10 s or more". A lookup times
-/// out after 30 s.
+/// The wait times that a message about a slow `retry_join` entry can show, longest first. The
+/// actual time is rounded down, so 13 s appears as "no answer for 10 s or more". The list stops at
+/// 20 s, and lookups time out after 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),
@@ -16,8 +16,8 @@ const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(2),
 ];
 
-/// Builds a status from the standard description of `reason` and the names of the affected
-/// `retry_join` entries.
+/// Builds a readiness message about some `retry_join` entries. It consists of the description of
+/// `reason`, followed by the names of `sources`.
 pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let line = match missing.as_slice() {
@@ -62,7 +62,8 @@ pub(super) fn with_note(mut said: Said, note: &str) -> Said {
     said
 }
 
-/// The message when the agent is leaving and has completed these steps.
+/// Builds the readiness message of an agent that is leaving the cluster. `stages` lists the steps
+/// completed so far.
 pub(super) fn leaving(stages: &[String]) -> Said {
     let mut said = Said::plain(Reason::Leaving);
     if !stages.is_empty() {
@@ -71,7 +72,7 @@ pub(super) fn leaving(stages: &[String]) -> Said {
     said
 }
 
-/// The message when the agent is in a cluster without a leader.
+/// Builds the readiness message of an agent whose cluster has no leader.
 pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
     let names = short_list(voters.iter().map(|voter| {
         let note = if voter.is_alive {
@@ -92,7 +93,7 @@ pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
     }
 }
 
-/// The message when the agent is in a cluster with a leader and is still catching up.
+/// Builds the readiness message of an agent that is still catching up with its cluster's leader.
 pub(super) fn formed(cluster: ClusterId) -> Said {
     Said {
         reason: Reason::Formed,
@@ -110,7 +111,8 @@ pub(super) fn ready(cluster: ClusterId) -> Said {
     }
 }
 
-/// The message when other servers cannot reach this server's port.
+/// Builds the readiness message of a server whose RPC port cannot be reached by the servers in
+/// `not_calling`.
 pub(super) fn port_unreached(not_calling: &[String]) -> Said {
     Said {
         reason: Reason::PortUnreached,
@@ -122,7 +124,7 @@ pub(super) fn port_unreached(not_calling: &[String]) -> Said {
     }
 }
 
-/// The message when a client relays a server's status.
+/// Builds a client's readiness message by quoting the status that a server reported.
 pub(super) fn told(told: &Told) -> Said {
     Said {
         line: format!("the server at {} says: {}", told.by, told.said.line),
@@ -130,8 +132,8 @@ pub(super) fn told(told: &Told) -> Said {
     }
 }
 
-/// The message when a client knows no live server. `gone` lists the servers that are no longer
-/// alive.
+/// Builds the readiness message of a client that knows no live server. `gone` lists the known
+/// servers that are no longer alive.
 pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
     let mut said = Said::plain(Reason::NoServers);
     if !gone.is_empty() {
@@ -142,7 +144,7 @@ pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
     said
 }
 
-/// The message when no server answered a client.
+/// Builds the readiness message of a client that got no answer from any server.
 pub(super) fn servers_silent(servers: &[String], error: &str) -> Said {
     Said {
         reason: Reason::ServersSilent,

@@ -18,7 +18,8 @@ use crate::types::{Health, duration};
 /// Maximum number of bytes of a handler's output that are kept.
 const OUTPUT_MAX: usize = 4 << 10;
 
-/// Invokes a watch handler with the query result, and returns the handler's output.
+/// Passes the new result of a watched query to `handler`, which is a program or an HTTP endpoint.
+/// Returns the handler's output.
 ///
 /// # Errors
 /// The handler could not be invoked, or it failed. The message includes any output.

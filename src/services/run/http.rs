@@ -105,7 +105,8 @@ fn is_loopback(host: &str) -> bool {
 fn shown(url: &str) -> String {
     match Url::parse(url) {
         Ok(mut url) if url.password().is_some() => {
-            // This cannot fail: a URL with a password has a host.
+            // `set_password` fails only for URLs that cannot hold a password, and this URL already
+            // has one.
             let _masked = url.set_password(Some("***"));
             url.to_string()
         }

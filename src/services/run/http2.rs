@@ -21,7 +21,7 @@ const SETTINGS: u8 = 4;
 const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 
-/// Flag of `DATA` and `HEADERS`: the last frame of the stream.
+/// Marks a `DATA` or `HEADERS` frame as the last frame of its stream.
 const END_STREAM: u8 = 0x1;
 /// Marks a `SETTINGS` or `PING` frame as an acknowledgement.
 const ACK: u8 = 0x1;
@@ -138,8 +138,8 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
         GOAWAY => return Err("the server closed the connection".to_owned()),
         _ => {}
     }
-    // Callers would mistake the peer's own ping for the reply to our ping. Relabel it as
-    // `SETTINGS`, which they ignore.
+    // If the peer sent a ping of its own, callers could mistake that frame for the reply to our
+    // ping. Report it as a `SETTINGS` frame, which callers ignore.
     let kind = if kind == PING && !is_answer {
         SETTINGS
     } else {
@@ -156,7 +156,8 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
 fn request_headers(authority: &str, uses_tls: bool) -> Vec<u8> {
     // `:method: POST` and `:scheme`, each encoded as an index into HPACK's static table.
     let mut block = vec![0x83, if uses_tls { 0x87 } else { 0x86 }];
-    // `:path`, `:authority` and `content-type`, each as the name's HPACK index and a literal value.
+    // Encode the `:path`, `:authority` and `content-type` headers. Each name is an index into
+    // HPACK's static table, and each value is a string literal.
     block.push(0x04);
     put_text(&mut block, "/grpc.health.v1.Health/Check");
     block.push(0x01);

@@ -42,11 +42,11 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// arrives.
 const UDP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum number of connections that checks may have open at once. The value is an estimate. It
-/// should exceed the number of checks on an agent, yet stay far below the file descriptor limit.
+/// Maximum number of connections that health checks may have open at once. The value is a rough
+/// choice: more than a typical agent has checks, and far below the file descriptor limit.
 const SOCKETS_MAX: usize = 256;
-/// Maximum number of check scripts that run at the same time. The value is an estimate, meant to
-/// keep the machine from being overloaded when all checks come due at once after a stall.
+/// Maximum number of check scripts that run at the same time. After the agent stalls, all checks
+/// may be due at once, which could overload the machine. The value is a rough choice.
 const PROGRAMS_MAX: usize = 32;
 
 /// The result of a run.
@@ -77,8 +77,8 @@ struct Resources {
     catalogue: Arc<dyn Catalogue>,
 }
 
-/// How many bytes of a check's output to keep: the lower of the agent's limit and the check's `own`
-/// limit. An `own` of 0 means that the check sets no limit.
+/// Returns how many bytes of a check's output to keep. This is the lower of the agent-wide limit,
+/// `of_agent`, and the check's limit, `own`. If `own` is 0, only the agent-wide limit applies.
 pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
     if own == 0 {
         of_agent
@@ -198,8 +198,8 @@ impl Resources {
             }
         };
         if matches!(check.probe, Probe::Script { .. } | Probe::Udp { .. }) {
-            // Script and UDP checks handle their timeout themselves: a script must be killed, and
-            // for UDP a timeout means passing.
+            // Script and UDP checks enforce their own timeouts. A script that times out must be
+            // killed. A UDP check that times out passes, because no error came back.
             return probing.await;
         }
         timeout(time_limit, probing)
@@ -213,8 +213,8 @@ impl Resources {
 impl Services {
     /// Returns the checks that need a background task.
     ///
-    /// The key is a version number that is unique to each definition. A redefined check gets a new
-    /// key, so the caller restarts its task.
+    /// The map is keyed by a number that identifies one version of one check's definition.
+    /// Redefining a check changes the number, which tells the caller to restart the check's task.
     fn runs(&self) -> HashMap<u64, Arc<CheckDefinition>> {
         self.read(|table| {
             let rows = table.checks.values().filter_map(|row| {
@@ -230,7 +230,8 @@ impl Services {
         })
     }
 
-    /// Stores the result of a run, unless the check's definition has changed since the run began.
+    /// Stores the result of running check `id`. The result is discarded if the check was redefined
+    /// while it ran.
     fn report(&self, run: u64, id: &str, outcome: &Outcome) {
         self.change(|table, at| {
             let row = table.checks.get_mut(id).filter(|row| row.run == run);

@@ -1,8 +1,8 @@
-//! Keeps the end of a program's output, within a limit.
+//! Captures a program's output. If the output is too long, only its end is kept.
 
 use std::collections::VecDeque;
 
-/// Keeps the last bytes that were written to it.
+/// A bounded buffer for a check's output. When it is full, it discards the oldest bytes.
 #[derive(Debug)]
 pub(super) struct Tail {
     kept: VecDeque<u8>,

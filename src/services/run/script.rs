@@ -83,7 +83,8 @@ async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usi
     }
 }
 
-/// Kills a program's process group when dropped, including any children left running.
+/// A guard that kills a program's process group when dropped. This also stops any child processes
+/// that the program left running.
 pub(super) struct ProcessGroup(pub(super) Option<u32>);
 
 impl Drop for ProcessGroup {

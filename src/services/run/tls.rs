@@ -31,7 +31,8 @@ impl Connector {
         }
     }
 
-    /// The TLS settings for a check.
+    /// Returns the rustls configuration for a health check. It is built on first use and then
+    /// cached.
     ///
     /// # Errors
     /// A certificate or key that cannot be used.
